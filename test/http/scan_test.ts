@@ -163,6 +163,20 @@ Deno.test("GET /keys refuses cursors of other scans, and what is no cursor", asy
   }
 });
 
+Deno.test("GET /keys rejects a cursor whose key was edited to lie outside the range", async () => {
+  const api = await filled("a/1", "b/1", "b/2", "c/1");
+  const base64 = { alphabet: "base64url", omitPadding: true } as const;
+  for (const query of ["prefix=b/", "prefix=b/&reverse", "start=b/&end=b/9"]) {
+    const [text, cluster] = (await api.get(`/keys?${query}&limit=1`)).json.cursor.split(".");
+    for (const lastKey of ["!!!", "a/0", "c/2", "~~~"]) {
+      const bytes = Uint8Array.fromBase64(text, base64);
+      bytes.set(new TextEncoder().encode(lastKey), 11); // after the tag, the hash and the length
+      const cursor = [bytes.toBase64(base64), cluster].filter(Boolean).join(".");
+      assertProblem(await api.get(`/keys?${query}&cursor=${cursor}`), "invalid-cursor");
+    }
+  }
+});
+
 Deno.test("GET /keys refuses malformed parameters", async () => {
   const api = new Api();
   for (

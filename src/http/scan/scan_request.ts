@@ -111,7 +111,14 @@ function hashOf(digest: Digest, parts: readonly unknown[]): string {
   return latin1FromBytes(hash.subarray(0, PARAMETERS_HASH_BYTES));
 }
 
+/**
+ * Returns the part of `range` that follows `lastKey`. A client can edit a cursor, so a key outside
+ * the range is rejected: a cursor may only narrow the range that was authorized.
+ */
 function rangeBehind(range: KeyRange, lastKey: Key, reverse: boolean): KeyRange {
+  if (lastKey < range.start || (range.end !== undefined && lastKey >= range.end)) {
+    throw new RequestError("invalid-cursor", "The cursor points outside the range of this scan");
+  }
   // The next possible key is the last one with a zero byte after it.
   return reverse ? { ...range, end: lastKey } : { ...range, start: lastKey + "\0" };
 }

@@ -111,12 +111,10 @@ export const CALL_MUTANTS: readonly Mutant[] = [
     seenIn: "a request that stays open for days",
     recipe: access("stays"),
     file: "src/http/access/access_control.ts",
-    target: `return {
-      isFree: (role, key) => {
-        const principal = policy.tokens()?.find(authorization, digest);`,
+    target: `return (role, key) => {
+      const principal = policy.tokens()?.find(authorization, digest);`,
     replacement: `const principal = policy.tokens()?.find(authorization, digest);
-    return {
-      isFree: (role, key) => {`,
+    return (role, key) => {`,
   },
   {
     name: "abort-ends-the-line",

@@ -4,7 +4,8 @@
 
 import { assert } from "../base/assert.ts";
 import { ADMIN_BODY_SIZE_BYTES_MAX } from "../base/limits.ts";
-import { Audit, documentNeeds, forbidden, missingRole, type Principal } from "./access/mod.ts";
+import { missingRole, type Principal } from "../auth/mod.ts";
+import { Audit, documentNeeds, forbidden } from "./access/mod.ts";
 import type { ApiDocument } from "./description/docs_page.ts";
 import type { RouteDescription, SchemaRoute } from "./description/checked_route.ts";
 import { parseDocument } from "./json/document.ts";

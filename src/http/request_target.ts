@@ -3,7 +3,7 @@
 
 import type { Client } from "../node/answers.ts";
 import type { RequestEnvironment } from "./access/mod.ts";
-import type { Principal } from "./access/tokens.ts";
+import type { Principal } from "../auth/mod.ts";
 import type { CallGate, RouteTarget } from "./route_target.ts";
 
 export class RequestTarget implements RouteTarget, Client {

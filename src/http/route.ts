@@ -2,7 +2,7 @@
 
 import type { Operation } from "../node/meters.ts";
 import type { KvConnectRoutes } from "../kv_connect/mod.ts";
-import type { Role } from "./access/tokens.ts";
+import type { Role } from "../auth/mod.ts";
 import type { BackupRoutes } from "./backup/backup_routes.ts";
 import type { DashboardRoutes } from "./dashboard/routes.ts";
 import type { RouteDescription, SchemaRoute } from "./description/checked_route.ts";

@@ -1,7 +1,7 @@
 // What a handler is told of a request beside the request itself. Types only.
 
 import type { Client } from "../node/answers.ts";
-import type { Principal, Role } from "./access/tokens.ts";
+import type { Principal, Role } from "../auth/mod.ts";
 
 /** Admits the calls that one request carries, by its token as it is then. */
 export interface CallGate {

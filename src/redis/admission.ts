@@ -1,15 +1,16 @@
 // Whether a client may have its command: its token, the token's roles and keys, as at the HTTP door.
 
+import { allowsKey, type Principal, type Role } from "../auth/mod.ts";
 import type { Key } from "../store/types.ts";
-import { type Access, type Holder, isAllowed, type Role, userNameOf } from "./access.ts";
+import { type Access, userNameOf } from "./access.ts";
 import type { Client } from "./client.ts";
 import { type Command, CommandError, keysOf } from "./commands/command.ts";
 import { NO_AUTH, WRONG_PASS } from "./errors.ts";
 
-/** The user name that stands for the token's holder. */
+/** The user name that stands for the token's principal. */
 const DEFAULT_USER = "default";
 
-/** Takes a token as the connection's own. Throws CommandError if it is unknown, or another holder's. */
+/** Takes a token as the connection's own. Throws CommandError if it is unknown, or another principal's. */
 export function login(
   client: Client,
   access: Access,
@@ -20,20 +21,20 @@ export function login(
     if (user === DEFAULT_USER) return;
     throw new CommandError(WRONG_PASS);
   }
-  const holder = access.find(token);
-  if (holder === undefined) throw new CommandError(WRONG_PASS);
-  const isNamed = user === undefined || user === DEFAULT_USER || user === userNameOf(holder);
+  const principal = access.find(token);
+  if (principal === undefined) throw new CommandError(WRONG_PASS);
+  const isNamed = user === undefined || user === DEFAULT_USER || user === userNameOf(principal);
   if (!isNamed) throw new CommandError(WRONG_PASS);
   client.token = token;
-  client.holder = holder;
+  client.principal = principal;
 }
 
 /** Whether the client has shown a token that holds now, if there have to be any. */
 export function isProven(client: Client, access: Access): boolean {
   if (!access.isGuarded()) return true;
   // Tokens may have been replaced since.
-  client.holder = client.token === undefined ? undefined : access.find(client.token);
-  return client.holder !== undefined;
+  client.principal = client.token === undefined ? undefined : access.find(client.token);
+  return client.principal !== undefined;
 }
 
 function rolesFor(command: Command, words: readonly string[]): readonly Role[] {
@@ -44,37 +45,41 @@ function rolesFor(command: Command, words: readonly string[]): readonly Role[] {
   return flags.includes("readonly") ? ["read"] : [];
 }
 
-/** Throws CommandError if the client may not have the command. Returns the holder whose limit it counts against. */
+/** Throws CommandError if the client may not have the command. Returns the principal whose limit it counts against. */
 export function admit(
   client: Client,
   access: Access,
   command: Command,
   words: readonly string[],
-): Holder | undefined {
+): Principal | undefined {
   if (!access.isGuarded()) return undefined;
   const isProvenNow = isProven(client, access);
   if (command.flags.includes("no_auth")) return undefined;
-  const { holder } = client;
-  if (!isProvenNow || holder === undefined) throw new CommandError(NO_AUTH);
-  checkRights(holder, command, words);
-  const refusal = access.begin(holder);
+  const { principal } = client;
+  if (!isProvenNow || principal === undefined) throw new CommandError(NO_AUTH);
+  checkRights(principal, command, words);
+  const refusal = access.begin(principal);
   if (refusal !== undefined) throw new CommandError(`TRYAGAIN ${refusal}`);
-  return holder;
+  return principal;
 }
 
-/** Throws CommandError if the holder's roles or keys don't allow the command. */
-export function checkRights(holder: Holder, command: Command, words: readonly string[]): void {
-  if (rolesFor(command, words).some((role) => !holder.roles.has(role))) {
+/** Throws CommandError if the principal's roles or keys don't allow the command. */
+export function checkRights(
+  principal: Principal,
+  command: Command,
+  words: readonly string[],
+): void {
+  if (rolesFor(command, words).some((role) => !principal.roles.has(role))) {
     throw new CommandError(
       `NOPERM this user has no permissions to run the '${command.name}' command`,
     );
   }
-  checkKeys(holder, keysOf(command, words));
+  checkKeys(principal, keysOf(command, words));
 }
 
-/** Throws CommandError if the holder's keys are others. */
-export function checkKeys(holder: Holder, keys: readonly Key[]): void {
-  if (keys.every((key) => isAllowed(holder, key))) return;
+/** Throws CommandError if the principal's keys are others. */
+export function checkKeys(principal: Principal, keys: readonly Key[]): void {
+  if (keys.every((key) => allowsKey(principal, key))) return;
   throw new CommandError(
     "NOPERM this user has no permissions to access one of the keys used as arguments",
   );

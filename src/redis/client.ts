@@ -4,7 +4,7 @@
 import type { LogIndex, Revision } from "../base/ids.ts";
 import type { Address } from "../platform/ports.ts";
 import type { Key } from "../store/types.ts";
-import type { Holder } from "./access.ts";
+import type { Principal } from "../auth/mod.ts";
 import type { Command } from "./commands/command.ts";
 import type { Listening } from "./push/channels.ts";
 import type { PushReply, Reply, RespVersion } from "./protocol/reply.ts";
@@ -58,7 +58,7 @@ export class Client {
   libraryVersion = "";
   /** The token that it showed, to be looked up again when tokens change. */
   token: string | undefined;
-  holder: Holder | undefined;
+  principal: Principal | undefined;
   transaction: Transaction | undefined;
   /** Keys that must not change before EXEC. */
   readonly watched = new Map<Key, Sight>();
@@ -113,7 +113,7 @@ export class Client {
     this.database = 0;
     this.name = "";
     this.token = undefined;
-    this.holder = undefined;
+    this.principal = undefined;
     this.transaction = undefined;
     this.forgetWatched();
     this.silence = "none";

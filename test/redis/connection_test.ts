@@ -1,14 +1,15 @@
 // A connection from its beginning to its end: tokens, names, order, transactions' bookkeeping, stopping.
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import type { Access, Holder } from "../../src/redis/mod.ts";
+import type { Principal } from "../../src/auth/mod.ts";
+import type { Access } from "../../src/redis/mod.ts";
 import { ServerError } from "../../src/redis/protocol/reply_parser.ts";
 import { failureOf } from "../http/fake_node.ts";
 import { encodeRequest } from "./client.ts";
 import { HandClock, TestDoor } from "./harness.ts";
 import { MemoryNetwork } from "./memory_network.ts";
 
-function holder(name: string, more: Partial<Holder> = {}): Holder {
+function holder(name: string, more: Partial<Principal> = {}): Principal {
   return {
     name,
     roles: new Set(["read", "write"]),
@@ -19,7 +20,7 @@ function holder(name: string, more: Partial<Holder> = {}): Holder {
   };
 }
 
-function guarded(holders: Record<string, Holder>): Access {
+function guarded(holders: Record<string, Principal>): Access {
   return {
     isGuarded: () => true,
     find: (token) => holders[token],

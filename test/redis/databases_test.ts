@@ -1,7 +1,8 @@
 // Databases that clients select: each has keys of its own, whatever is done with them.
 
 import { assertEquals, assertRejects } from "@std/assert";
-import type { Access, Holder } from "../../src/redis/mod.ts";
+import type { Principal } from "../../src/auth/mod.ts";
+import type { Access } from "../../src/redis/mod.ts";
 import { ServerError } from "../../src/redis/protocol/reply_parser.ts";
 import type { TestClient } from "./client.ts";
 import { TestDoor } from "./harness.ts";
@@ -118,7 +119,7 @@ Deno.test("structures, scripts, transactions and waiting clients keep to the dat
 });
 
 Deno.test("a token may be held to a database", async () => {
-  const holder: Holder = {
+  const holder: Principal = {
     name: "cache",
     roles: new Set(["read", "write"]),
     prefixes: ["redis-select-1/"],

@@ -1,7 +1,8 @@
 // Scripts: one step each, within their bounds, and none leaves a trace for the next one.
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import type { Access, Holder } from "../../src/redis/mod.ts";
+import type { Principal } from "../../src/auth/mod.ts";
+import type { Access } from "../../src/redis/mod.ts";
 import { ServerError } from "../../src/redis/protocol/reply_parser.ts";
 import type { TestClient } from "./client.ts";
 import { HandClock, TestDoor } from "./harness.ts";
@@ -200,7 +201,7 @@ Deno.test("scripts are part of transactions", async () => {
 });
 
 Deno.test("a script may do what its client may", async () => {
-  const reader: Holder = {
+  const reader: Principal = {
     name: "bob",
     roles: new Set(["read"]),
     prefixes: ["a:"],

@@ -1,6 +1,7 @@
 // What a request needs to be allowed, beyond what its route says: keys by prefix, and what a document asks for. Parses
 // keys with the routes' own functions, so that both speak of the same key.
 
+import { allowsKey, allowsRange, type Principal, type Role } from "../../auth/mod.ts";
 import { latin1FromBytes, prefixEnd, utf8Bytes } from "../../base/bytes.ts";
 import { linePrefix } from "../../base/lock_keys.ts";
 import { decodeBase64Url } from "../base64url.ts";
@@ -8,7 +9,6 @@ import { databaseTagOf } from "../../kv_connect/mod.ts";
 import { keyFromBase64Url, keyFromSegment, parseQuery } from "../request_key.ts";
 import { bytesParameter } from "../key_range.ts";
 import { KEY_PATH, type KeySource, type Route } from "../route.ts";
-import type { Principal, Role } from "./tokens.ts";
 
 /** Parameters that bound a scan or a watch. */
 const RANGE_PARAMETERS = ["prefix", "prefix64", "start", "start64", "end", "end64", "key", "key64"];
@@ -27,26 +27,9 @@ export const ROLES_OF: Readonly<Record<Route["role"], readonly Role[]>> = {
   document: [],
 };
 
-function isWithin(key: string, prefixes: readonly string[]): boolean {
-  return prefixes.some((prefix) => key.startsWith(prefix));
-}
-
-/** Whether the holder may do to a key what needs `role`. */
-export function mayTouch({ roles, prefixes }: Principal, role: Role, key: string): boolean {
-  return roles.has(role) && (prefixes === undefined || isWithin(key, prefixes));
-}
-
-/** Whether all keys of [start, end) have one of the prefixes. */
-function isRangeWithin(
-  start: string,
-  end: string | undefined,
-  prefixes: readonly string[],
-): boolean {
-  return prefixes.some((prefix) => {
-    const last = prefixEnd(prefix);
-    const endsWithin = last === undefined || (end !== undefined && end <= last);
-    return start >= prefix && endsWithin;
-  });
+/** Reports whether the principal has `role` and may use `key`. */
+export function mayTouch(principal: Principal, role: Role, key: string): boolean {
+  return principal.roles.has(role) && allowsKey(principal, key);
 }
 
 /**
@@ -61,14 +44,14 @@ export function isRequestWithin(
 ): boolean {
   switch (keys) {
     case "path":
-      return isWithin(keyOf(path, template.slice(KEY_PATH.length), query), prefixes);
+      return allowsKey({ prefixes }, keyOf(path, template.slice(KEY_PATH.length), query));
     case "range":
       return isQueryWithin(query, prefixes);
     case "partition":
       return false; // all keys of it
     case "database": {
       const tag = databaseTagOf(path);
-      return tag === undefined || isWithin(tag, prefixes);
+      return tag === undefined || allowsKey({ prefixes }, tag);
     }
     default:
       return true;
@@ -84,8 +67,8 @@ function isQueryWithin(query: string, prefixes: readonly string[]): boolean {
   }
   const bound = (name: string) => bytesParameter(range, name);
   const prefix = bound("key") ?? bound("prefix");
-  if (prefix !== undefined) return isWithin(prefix, prefixes);
-  return isRangeWithin(bound("start") ?? "", bound("end"), prefixes);
+  if (prefix !== undefined) return allowsKey({ prefixes }, prefix);
+  return allowsRange({ prefixes }, bound("start") ?? "", bound("end"));
 }
 
 /** `suffix` is what the route has after the key. */
@@ -115,7 +98,7 @@ export function documentNeeds(document: unknown, keys: KeySource): DocumentNeeds
     return {
       // Its route has the others. Who waits may give a place up, which is a write.
       roles: new Set<Role>(leave === true ? ["write"] : []),
-      isWithin: (prefixes) => isNamed && isWithin(linePrefix(keys, name), prefixes),
+      isWithin: (prefixes) => isNamed && allowsKey({ prefixes }, linePrefix(keys, name)),
     };
   }
   const roles = new Set<Role>();
@@ -137,7 +120,7 @@ export function documentNeeds(document: unknown, keys: KeySource): DocumentNeeds
   return {
     roles,
     isWithin: (prefixes) =>
-      ranges.every((range) => range !== undefined && isRangeWithin(range[0], range[1], prefixes)),
+      ranges.every((range) => range !== undefined && allowsRange({ prefixes }, ...range)),
   };
 }
 
@@ -167,10 +150,4 @@ function rangeOf(item: unknown): [string, string | undefined] | undefined {
   const start = bound("start");
   const end = bound("end");
   return start === undefined || end === undefined ? undefined : [start, end];
-}
-
-/** The first role of those needed that the holder lacks. */
-export function missingRole(principal: Principal, needed: Iterable<Role>): Role | undefined {
-  for (const role of needed) if (!principal.roles.has(role)) return role;
-  return undefined;
 }

@@ -1,7 +1,7 @@
 // Limits requests by token: a rate, as a bucket per holder that fills with time, and a number at once.
 
 import type { Clock } from "../../platform/ports.ts";
-import type { Principal } from "./tokens.ts";
+import type { Principal } from "../../auth/mod.ts";
 
 /** After a pause a holder may use this many seconds of its rate at once. */
 const BURST_SECONDS = 1;

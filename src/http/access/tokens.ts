@@ -1,25 +1,9 @@
 // The token file, and the look-up of a token's holder. Tokens are kept as hashes. A presented token is compared with
 // all of them, in a time that does not depend on it. Only valid headers are remembered, in memory, as they came.
 
+import { type Principal, type Role, ROLES } from "../../auth/mod.ts";
 import { latin1FromBytes, utf8Bytes } from "../../base/bytes.ts";
 import type { Digest } from "../../platform/ports.ts";
-
-/** What a token allows. No role includes another: `write` does not include `read`. */
-const ROLES = ["read", "write", "admin"] as const;
-export type Role = typeof ROLES[number];
-
-/** The holder of a token. */
-export interface Principal {
-  /** For logs; never the token. */
-  readonly name: string;
-  readonly roles: ReadonlySet<Role>;
-  /** Beginnings of the keys it may touch, one character per byte; undefined means all keys. */
-  readonly prefixes: readonly string[] | undefined;
-  /** Requests a second, on average; undefined means no limit. */
-  readonly requestsPerSecond: number | undefined;
-  /** Requests at once; undefined means no limit. */
-  readonly concurrency: number | undefined;
-}
 
 /** The token file can't be used. */
 export class TokenFileError extends Error {

@@ -30,7 +30,7 @@ function flagsOf(client: Client): string {
 
 /** One line of CLIENT LIST. What is not measured here is 0, since libraries expect all fields. */
 function describe(client: Client, nowMs: number): string {
-  const { id, remote, local, name, transaction, lastCommand, listening, holder, resp } = client;
+  const { id, remote, local, name, transaction, lastCommand, listening, principal, resp } = client;
   const fields: Record<string, string | number> = {
     id,
     addr: remote,
@@ -57,7 +57,7 @@ function describe(client: Client, nowMs: number): string {
     "tot-mem": 0,
     events: "r",
     cmd: lastCommand,
-    user: holder?.name ?? "default",
+    user: principal?.name ?? "default",
     redir: redirectOf(client),
     resp,
     "lib-name": client.libraryName,
@@ -120,7 +120,7 @@ function isWanted(client: Client, filter: string, value: string): boolean {
     case "LADDR":
       return client.local === value;
     case "USER":
-      return (client.holder?.name ?? "default") === value;
+      return (client.principal?.name ?? "default") === value;
     case "TYPE":
       return isOfType(value)(client);
     default:

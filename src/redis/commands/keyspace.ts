@@ -6,7 +6,7 @@ import { REDIS_KEYS_SIZE_BYTES_MAX, REDIS_SCAN_COUNT_MAX } from "../../base/limi
 import type { PageAnswer } from "../../node/service.ts";
 import { pageAfter, type PageQuery } from "../../store/mod.ts";
 import type { Key, RecordView } from "../../store/types.ts";
-import { isAllowed } from "../access.ts";
+import { allowsKey } from "../../auth/mod.ts";
 import { clearPartition } from "../clearing.ts";
 import { endOfPrefix } from "../cursors.ts";
 import { type KeyRange, prefixOfDatabase, rangesOfDatabase } from "../databases.ts";
@@ -42,11 +42,13 @@ async function page(call: Call, partition: PartitionId, query: PageQuery): Promi
 /** The client's name of a key, if it matches and the client may see it. */
 function visible(call: Call, pattern: string): (record: RecordView) => Key | undefined {
   const matches = matcherOf(pattern);
-  const { client: { holder }, database = 0 } = call;
+  const { client: { principal }, database = 0 } = call;
   const prefixLength = prefixOfDatabase(database).length;
   return ({ key }) => {
     const name = key.slice(prefixLength);
-    return matches(name) && (holder === undefined || isAllowed(holder, key)) ? name : undefined;
+    return matches(name) && (principal === undefined || allowsKey(principal, key))
+      ? name
+      : undefined;
   };
 }
 
@@ -181,9 +183,9 @@ async function keys(call: Call): Promise<Reply> {
 }
 
 /** A client that may use some keys only must not see others. */
-function checkWholeDatabase({ client: { holder }, database = 0, words }: Call): void {
-  if (holder?.prefixes === undefined) return;
-  if (database > 0 && words[0] !== "flushall" && isAllowed(holder, prefixOfDatabase(database))) {
+function checkWholeDatabase({ client: { principal }, database = 0, words }: Call): void {
+  if (principal?.prefixes === undefined) return;
+  if (database > 0 && words[0] !== "flushall" && allowsKey(principal, prefixOfDatabase(database))) {
     return;
   }
   throw new CommandError(

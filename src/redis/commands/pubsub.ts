@@ -1,6 +1,6 @@
 // Publish and subscribe. A subscription is confirmed as what it brings is delivered: by lines that belong to no request.
 
-import { isAllowed } from "../access.ts";
+import { allowsKey } from "../../auth/mod.ts";
 import type { Listening } from "../push/channels.ts";
 import type { Client } from "../client.ts";
 import { matcherOf, prefixOf } from "../patterns.ts";
@@ -8,9 +8,11 @@ import { NOTHING, PushReply, type Reply } from "../protocol/reply.ts";
 import { type Call, type Command, CommandError } from "./command.ts";
 
 /** Where keys are limited, so are channels. Throws CommandError. */
-function checkNames({ holder }: Client, how: Listening, names: readonly string[]): void {
-  if (holder === undefined) return;
-  if (names.every((name) => isAllowed(holder, how === "pattern" ? prefixOf(name) : name))) return;
+function checkNames({ principal }: Client, how: Listening, names: readonly string[]): void {
+  if (principal === undefined) return;
+  if (names.every((name) => allowsKey(principal, how === "pattern" ? prefixOf(name) : name))) {
+    return;
+  }
   throw new CommandError(
     "NOPERM this user has no permissions to access one of the channels used as arguments",
   );

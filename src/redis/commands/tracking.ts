@@ -1,6 +1,6 @@
 // CLIENT TRACKING and its kin: what a client that keeps a cache of its own wants to be told of.
 
-import { isAllowed } from "../access.ts";
+import { allowsKey } from "../../auth/mod.ts";
 import type { Client } from "../client.ts";
 import { syntaxError } from "../errors.ts";
 import { MapReply, OK, type Reply, SetReply } from "../protocol/reply.ts";
@@ -62,7 +62,7 @@ function wishOf({ client, door, words }: Call): TrackingOptions {
 
 /** Throws CommandError. */
 function addPrefix(
-  { holder }: Client,
+  { principal }: Client,
   prefixes: string[],
   prefix: string,
   before: TrackingOptions | undefined,
@@ -76,7 +76,7 @@ function addPrefix(
         : `ERR Prefix '${other}' overlaps with another provided prefix '${prefix}'. Prefixes for a single client must not overlap.`,
     );
   }
-  if (holder !== undefined && !isAllowed(holder, prefix)) {
+  if (principal !== undefined && !allowsKey(principal, prefix)) {
     throw new CommandError(
       "NOPERM this user has no permissions to access one of the keys used as arguments",
     );

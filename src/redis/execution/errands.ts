@@ -10,7 +10,7 @@ import type { PartitionId } from "../../base/ids.ts";
 import { REDIS_ERRAND_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import type { Failure, RequestOptions } from "../../node/service.ts";
 import type { Key } from "../../store/types.ts";
-import type { Holder, Role } from "../access.ts";
+import type { Principal, Role } from "../../auth/mod.ts";
 import { Client, type Sight } from "../client.ts";
 import type { Call, PlainManner } from "../commands/command.ts";
 import { inDatabase } from "../commands/in_database.ts";
@@ -37,7 +37,8 @@ export interface Errands {
 interface RequestHead {
   readonly id: number;
   readonly resp: Client["resp"];
-  readonly holder: Omit<Holder, "roles"> & { readonly roles: readonly Role[] } | undefined;
+  /** The client's principal. The property name is part of the wire format. */
+  readonly holder: Omit<Principal, "roles"> & { readonly roles: readonly Role[] } | undefined;
   /** Of each command. */
   readonly databases: readonly number[];
   /** Present if the commands are those of one EXEC. */
@@ -67,12 +68,12 @@ function readHead<Head>(reader: BytesReader): Head {
 }
 
 function requestOf({ call, queued, watched }: Errand): Uint8Array {
-  const { client: { id, resp, holder }, door, words, database } = call;
+  const { client: { id, resp, principal }, door, words, database } = call;
   const commands = queued ?? [{ words, database }];
   const writer = writeHead({
     id,
     resp,
-    holder: holder && { ...holder, roles: [...holder.roles] },
+    holder: principal && { ...principal, roles: [...principal.roles] },
     databases: commands.map(({ database = 0 }) => database),
     watched: watched && [...watched],
   });
@@ -111,10 +112,10 @@ const NO_LINE = { push: () => {}, watchOver: () => {}, cut: () => {} };
 /** Does what another node's door asks for. */
 export async function carryOutErrand(door: Door, request: Uint8Array): Promise<Uint8Array> {
   const reader = new BytesReader(request);
-  const { id, resp, holder, databases, watched } = readHead<RequestHead>(reader);
+  const { id, resp, holder: principal, databases, watched } = readHead<RequestHead>(reader);
   const client = new Client(id, "", "", false, door.clock.monotonicMs(), NO_LINE);
   client.resp = resp;
-  client.holder = holder && { ...holder, roles: new Set(holder.roles) };
+  client.principal = principal && { ...principal, roles: new Set(principal.roles) };
   const commands = databases.map((database) => {
     const words = Array.from({ length: reader.u32() }, () => reader.latin1(reader.u32()));
     const named = door.commands.named(words[0])!;

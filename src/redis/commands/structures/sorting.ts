@@ -153,7 +153,12 @@ function sort({ client, words, database = 0 }: Call, mayStore: boolean): Edit {
         ? { ...given, by: "member", isText: true }
         : given;
       const needed = [...neededKeys(wish, members)];
-      if (client.holder !== undefined) checkKeys(client.holder, needed.map((key) => prefix + key));
+      if (client.principal !== undefined) {
+        checkKeys(
+          client.principal,
+          needed.map((key) => prefix + key),
+        );
+      }
       structures.need(needed);
       const from = Math.max(0, offset);
       const chosen = ordered(structures, members, wish)

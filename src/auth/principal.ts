@@ -1,0 +1,56 @@
+// The identity behind a bearer token, and what its roles and key prefixes allow. All three protocol
+// frontends use these definitions.
+
+import { prefixEnd } from "../base/bytes.ts";
+import type { Key } from "../store/types.ts";
+
+/** The roles that a token can have. No role includes another: `write` does not include `read`. */
+export const ROLES = ["read", "write", "admin"] as const;
+export type Role = typeof ROLES[number];
+
+/** The owner of a bearer token, as one version of the token file describes it. */
+export interface Principal {
+  /** The name in the token file, which is unique there and survives a rotated secret. */
+  readonly name: string;
+  readonly roles: ReadonlySet<Role>;
+  /** The prefixes of the keys it may use, one character per byte; undefined means all keys. */
+  readonly prefixes: readonly string[] | undefined;
+  /** The average request rate; undefined means no limit. */
+  readonly requestsPerSecond: number | undefined;
+  /** The number of concurrent requests; undefined means no limit. */
+  readonly concurrency: number | undefined;
+}
+
+/** Reports whether the principal's prefixes include `key`, and so every key that starts with it. */
+export function allowsKey({ prefixes }: Pick<Principal, "prefixes">, key: Key): boolean {
+  return prefixes === undefined || prefixes.some((prefix) => key.startsWith(prefix));
+}
+
+/**
+ * Reports whether one prefix of the principal includes all of [start, end). Both bounds must lie
+ * within that prefix even if the range is empty or inverted. An undefined `end` means no bound.
+ */
+export function allowsRange(
+  { prefixes }: Pick<Principal, "prefixes">,
+  start: Key,
+  end: Key | undefined,
+): boolean {
+  return prefixes === undefined || prefixes.some((prefix) => {
+    const limit = prefixEnd(prefix);
+    const isInside = (bound: Key) => bound >= prefix && (limit === undefined || bound <= limit);
+    return isInside(start) && (end === undefined ? limit === undefined : isInside(end));
+  });
+}
+
+/** Returns the first of the `needed` roles that the principal lacks. */
+export function missingRole(principal: Principal, needed: Iterable<Role>): Role | undefined {
+  for (const role of needed) if (!principal.roles.has(role)) return role;
+  return undefined;
+}
+
+/** Reports whether `current` has every role and every key that `earlier` had. */
+export function covers(current: Principal | undefined, earlier: Principal): boolean {
+  if (current === earlier) return true;
+  if (current === undefined || missingRole(current, earlier.roles) !== undefined) return false;
+  return (earlier.prefixes ?? [""]).every((prefix) => allowsKey(current, prefix));
+}

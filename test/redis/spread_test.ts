@@ -127,3 +127,25 @@ Deno.test("what a client sends at once shares a step, and its keys are learnt at
   assert(calls.transact < 5, `${calls.transact} transactions`);
   assert(calls.readSnapshot <= 2 * calls.transact, `${calls.readSnapshot} reads`);
 });
+
+Deno.test("a pipeline runs every command after long reads and a cross-partition command", async () => {
+  await using test = await TestDoor.open();
+  const client = await test.client();
+  const long = "x".repeat(600_000);
+  await client.call("SET", "long", long);
+  const round = (i: number) => [
+    ["GET", "long"],
+    ["GET", "long"],
+    ["MSETNX", `a${i}`, 1, `far${i}`, 1],
+    ["INCR", "x"],
+    ["INCR", "far-y"],
+    ["RPUSH", "z", i],
+  ];
+  const replies = client.pipeline([1, 2, 3].flatMap(round));
+  // A dropped reply would leave the client waiting.
+  client.send("QUIT\r\n");
+  assertEquals(
+    (await replies).map((reply) => reply === long ? "long" : reply),
+    [1, 2, 3].flatMap((i) => ["long", "long", 1, i, i, i]),
+  );
+});

@@ -77,6 +77,24 @@ Deno.test("a write is remembered as the same request, whichever way it comes aga
   }
 });
 
+Deno.test("a node that has just started recognizes the retry of a text write", async () => {
+  for (const headers of [undefined, { "if-none-match": "*" }]) {
+    const api = new Api();
+    const call = ["PUT", "/key/a", 1000, 1, 0, "text ü", ...(headers ? [headers] : [])];
+    const [first] = await ask(api, [call]);
+    const { node } = api;
+    const { partitions } = node;
+    node.partitions = [];
+    node.awaitMap = () => {
+      node.partitions = partitions;
+      return Promise.resolve(true);
+    };
+    const [retry] = await ask(api, [call]);
+    assertEquals(retry, first);
+    assertEquals(node.writes[1].command.contentType, node.writes[0].command.contentType);
+  }
+});
+
 Deno.test("what is wrong with a call is said to it alone", async () => {
   const api = new Api();
   api.node.valueSizeBytesMax = 10;

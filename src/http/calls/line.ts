@@ -1,6 +1,7 @@
 // A line of calls: begins all of them, and answers in as few pieces as their times allow. Each call is allowed, counted
 // and answered as if it had come by itself.
 
+import { utf8Bytes } from "../../base/bytes.ts";
 import type { RequestOptions } from "../../node/service.ts";
 import type { TimerHandle } from "../../platform/ports.ts";
 import { errorResponse, RequestError } from "../problem.ts";
@@ -40,6 +41,10 @@ interface Counted {
   readonly call: KeyCall;
   readonly target: string;
   readonly answer: CallAnswer;
+}
+
+function bodyBytes(body: Call["body"] = ""): Uint8Array<ArrayBuffer> {
+  return typeof body === "string" ? utf8Bytes(body) : body;
 }
 
 export class Line {
@@ -125,7 +130,8 @@ export class Line {
     return new Request(new URL(request.url).origin + target, {
       method,
       headers,
-      body: METHODS_WITH_BODY.has(method) ? body ?? "" : undefined,
+      // A string body would add a default Content-Type, which is part of a write's fingerprint.
+      body: METHODS_WITH_BODY.has(method) ? bodyBytes(body) : undefined,
       signal: client.signal,
     });
   }

@@ -12,6 +12,7 @@ export {
   type PartitionKey,
   type ProcessId,
 } from "./history/types.ts";
+export { escapeControls } from "./escape.ts";
 export { OperationBuilder, operationsFrom, validateOperations } from "./history/operations.ts";
 export {
   detectFormat,

@@ -1,5 +1,6 @@
 // The command `check`: histories in, verdicts and an exit code out. Everything it decides is decided in mod.ts.
 
+import { escapeControls } from "../escape.ts";
 import { HistoryError } from "../history/types.ts";
 import { modelNamed } from "../models/registry.ts";
 import type { TransactionVerdict } from "../transactions/mod.ts";
@@ -46,7 +47,7 @@ function worse(a: number, b: number): number {
 }
 
 async function checkFile(file: string, options: CliOptions): Promise<number> {
-  const bar = new ProgressBar(file);
+  const bar = new ProgressBar(escapeControls(file));
   try {
     if (options.transactions !== undefined) {
       return exitCode(await judgeTransactions(file, options.transactions, options));
@@ -85,10 +86,13 @@ async function checkFile(file: string, options: CliOptions): Promise<number> {
       error instanceof Deno.errors.NotFound ||
       error instanceof Deno.errors.PermissionDenied || error instanceof Deno.errors.IsADirectory
     ) {
-      console.error(`${file}: ${(error as Error).message}`);
+      console.error(escapeControls(`${file}: ${(error as Error).message}`));
       return EXIT_USAGE;
     }
-    console.error(`${file}: the checker failed, which says nothing of the history:`, error);
+    console.error(
+      `${escapeControls(file)}: the checker failed, which says nothing of the history:`,
+      error,
+    );
     return EXIT_FAILED;
   }
 }

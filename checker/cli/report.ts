@@ -1,5 +1,6 @@
 // A verdict as text for a terminal and as JSON for programs.
 
+import { escapeControls } from "../escape.ts";
 import type { ParsedHistory } from "../history/parse.ts";
 import { type AnyModel, type AnyNondeterministicModel, placed } from "../models/model.ts";
 import { rowsOf } from "../verdict/rows.ts";
@@ -38,7 +39,7 @@ export function reportText(
     const more = counterexample.operations.length - LISTED_MAX;
     if (more > 0) lines.push(`    and ${more} more`);
   }
-  return lines.join("\n");
+  return lines.map(escapeControls).join("\n");
 }
 
 /** Which meaning of null held, and how to have the other. */
@@ -55,8 +56,9 @@ export function reportJson(
   { nil, nilReadCount }: ParsedHistory,
   verdict: Verdict,
 ): string {
-  return JSON.stringify(
+  const json = JSON.stringify(
     { file, ...verdict, nil, nilReadCount },
     (_key, value) => value instanceof Int32Array ? [...value] : value,
   );
+  return escapeControls(json);
 }

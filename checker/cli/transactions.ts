@@ -1,5 +1,6 @@
 // The command's part for transactional histories: reads a file, has it judged, prints what was found.
 
+import { escapeControls } from "../escape.ts";
 import { logEvents } from "../history/logs.ts";
 import { detectFormat, type Format } from "../history/parse.ts";
 import { HistoryError } from "../history/types.ts";
@@ -71,7 +72,9 @@ export async function judgeTransactions(
 ): Promise<TransactionVerdict> {
   const verdict = checkTransactions(await readTransactions(path, options.model, format), options);
   console.log(
-    json ? JSON.stringify({ file: path, ...verdict }) : reportTransactions(path, verdict),
+    json
+      ? escapeControls(JSON.stringify({ file: path, ...verdict }))
+      : reportTransactions(path, verdict),
   );
   if (html !== undefined) await Deno.writeTextFile(html, renderTransactionsPage(verdict, path));
   return verdict;
@@ -107,7 +110,7 @@ export function reportTransactions(file: string, verdict: TransactionVerdict): s
     shown.set(anomaly.type, before + 1);
     if (before < SHOWN_MAX) lines.push("", ...tell(anomaly).map((line) => `  ${line}`));
   }
-  return lines.join("\n");
+  return lines.map(escapeControls).join("\n");
 }
 
 function tell({ type, text, transactions, cycle, smallest }: Anomaly): string[] {

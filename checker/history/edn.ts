@@ -1,6 +1,7 @@
 // Reads EDN, the notation of Jepsen and Knossos histories, into JSON values: keywords and symbols become
 // strings without their colon, sets and lists arrays, maps objects. Source: github.com/edn-format/edn.
 
+import { DEPTH_MAX } from "./nesting.ts";
 import { exactNumber } from "./numbers.ts";
 import { HistoryError, type Json } from "./types.ts";
 
@@ -29,8 +30,6 @@ const ESCAPES: Readonly<Record<string, string>> = {
   '"': '"',
   "\\": "\\",
 };
-/** Nesting beyond this is an error rather than a stack overflow. */
-const DEPTH_MAX = 1000;
 
 /** Yields nothing but whole forms. `forms` of a top-level vector or list go one level deep. */
 export class EdnReader {
@@ -88,7 +87,7 @@ export class EdnReader {
     throw new HistoryError(message, this.#line);
   }
 
-  #skip(): void {
+  #skip(depth = 0): void {
     const text = this.#text;
     while (this.#at < text.length) {
       const c = text[this.#at]!;
@@ -100,9 +99,10 @@ export class EdnReader {
       } else if (c === ";") {
         while (this.#at < text.length && text[this.#at] !== "\n") this.#at++;
       } else if (c === "#" && text[this.#at + 1] === "_") {
+        if (depth > DEPTH_MAX) this.#fail(`nested deeper than ${DEPTH_MAX}`);
         this.#at += 2;
-        this.#skip();
-        this.#read(1);
+        this.#skip(depth + 1);
+        this.#read(depth + 1);
       } else {
         return;
       }
@@ -141,7 +141,7 @@ export class EdnReader {
     this.#at++;
     const items: Json[] = [];
     for (;;) {
-      this.#skip();
+      this.#skip(depth);
       if (this.#at >= this.#text.length) this.#fail(`no "${close}" closes line ${openLine}`);
       if (this.#text[this.#at] === close) {
         this.#at++;
@@ -216,7 +216,7 @@ export class EdnReader {
     if (tag === "") this.#fail('a "#" must open a set or a tag');
     this.#at += 1 + tag.length;
     // A tag says how to see the value (#inst, #jepsen.history.Op{...}); the value itself is what counts.
-    this.#skip();
+    this.#skip(depth);
     return this.#read(depth + 1);
   }
 

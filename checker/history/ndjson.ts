@@ -2,6 +2,7 @@
 // numeric "call"). Parses many lines per JSON.parse call, because that is what makes a million fast.
 
 import { checkPlace, eventFrom } from "./events.ts";
+import { checkNesting, mayNestTooDeeply } from "./nesting.ts";
 import { comparePositions, isPosition, parseJson } from "./numbers.ts";
 import { OperationBuilder } from "./operations.ts";
 import { type FailMeaning, HistoryError, type Json, type Operation } from "./types.ts";
@@ -43,7 +44,7 @@ export class NdjsonReader {
 
   /** Takes one event or operation that may span lines. */
   pushForm(text: string, line: number): void {
-    this.#value(parseLine(text, line), line);
+    this.#value(parseEventJson(text, line), line);
   }
 
   end(): Operation[] {
@@ -59,7 +60,7 @@ export class NdjsonReader {
       return;
     }
     for (const line of text.split("\n")) {
-      if (line.trim() !== "") this.#value(parseLine(line, this.#line), this.#line);
+      if (line.trim() !== "") this.#value(parseEventJson(line, this.#line), this.#line);
       this.#line++;
     }
   }
@@ -128,12 +129,16 @@ export class NdjsonReader {
   }
 }
 
-function parseLine(line: string, number: number): Json {
+/** Parses one event. Throws a HistoryError that names `line` if it is malformed or too deep. */
+export function parseEventJson(text: string, line: number): Json {
+  let value: Json;
   try {
-    return parseJson(line);
+    value = parseJson(text);
   } catch (error) {
-    throw new HistoryError(`not JSON: ${(error as Error).message}`, number);
+    throw new HistoryError(`not JSON: ${(error as Error).message}`, line);
   }
+  checkNesting(text, line);
+  return value;
 }
 
 /** The lines' values if every line is one JSON object by itself, else undefined. */
@@ -147,6 +152,7 @@ function parseTogether(text: string): Json[] | undefined {
     if (text.charCodeAt(from) !== OPEN_BRACE || text.charCodeAt(last) !== CLOSE_BRACE) {
       return undefined;
     }
+    if (mayNestTooDeeply(end - from)) return undefined;
     count++;
     from = end + 1;
   }

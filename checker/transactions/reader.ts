@@ -4,7 +4,7 @@
 // elements are read a million times over. Whatever looks different is given to the general readers, map by map.
 
 import { EdnReader } from "../history/edn.ts";
-import { parseJson as parseExactly } from "../history/numbers.ts";
+import { parseEventJson } from "../history/ndjson.ts";
 import { HistoryError, type Json } from "../history/types.ts";
 import { Column } from "./columns.ts";
 import { RecordBuilder } from "./events.ts";
@@ -165,7 +165,7 @@ export class TransactionReader {
       throw new HistoryError("the file ends inside an event", this.#line);
     }
     const text = this.#decoder.decode(this.#bytes.subarray(at, end));
-    const value = this.#isJson ? parseJson(text, this.#line) : this.#edn(text);
+    const value = this.#isJson ? parseEventJson(text, this.#line) : this.#edn(text);
     if (value !== undefined) {
       if (value === null || typeof value !== "object" || Array.isArray(value)) {
         throw new HistoryError("an event must be a map", this.#line);
@@ -452,12 +452,4 @@ function wordOf(bytes: Uint8Array, from: number, to: number): string {
   let word = "";
   for (let i = from; i < to; i++) word += String.fromCharCode(bytes[i]!);
   return word;
-}
-
-function parseJson(text: string, line: number): Json {
-  try {
-    return parseExactly(text);
-  } catch (error) {
-    throw new HistoryError(`not JSON: ${(error as Error).message}`, line);
-  }
 }

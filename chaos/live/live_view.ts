@@ -1,6 +1,7 @@
 // What a run looks like while it goes on: a few lines that renew themselves on a terminal, one plain line a second
 // anywhere else. Only ever reads.
 
+import { escapeControls } from "../../checker/mod.ts";
 import { stripVTControlCharacters } from "node:util";
 import { counted, number } from "../report/words.ts";
 import type { RunView } from "../run.ts";
@@ -131,7 +132,8 @@ export class LiveView {
     clearInterval(this.#timer);
     this.#erase();
     this.#view = undefined;
-    this.#screen.write(`${line}\n`);
+    // A verdict quotes values and error messages of the system under test.
+    this.#screen.write(`${line.split("\n").map(escapeControls).join("\n")}\n`);
   }
 
   #erase(): void {

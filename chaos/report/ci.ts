@@ -1,5 +1,6 @@
 // What continuous integration reads: JUnit's XML, and a table for GitHub's summary of a job.
 
+import { escapeControls } from "../../checker/mod.ts";
 import { escapeHtml } from "./html.ts";
 import type { RunResults } from "../run_record.ts";
 
@@ -41,13 +42,29 @@ export function junitXml(runs: readonly ToldRun[]): string {
     }">\n${cases.join("")}</testsuite>\n`;
 }
 
-/** In Markdown. */
+/**
+ * Returns `text` as a code span for a Markdown table cell. Unlike escaped prose, a code span is never
+ * turned into a link, a mention or an emoji.
+ */
+function codeCell(text: string): string {
+  const line = escapeControls(text.replaceAll(/\s+/g, " ")).replaceAll("`", "'");
+  // A backslash before the escaped bar would make the bar end the cell.
+  return line.trim() === ""
+    ? ""
+    : `\`${line.replaceAll(/\\?\|/g, (bar) => bar === "|" ? "\\|" : "\\ \\|")}\``;
+}
+
+/** Returns a Markdown table with one row per run. */
 export function summaryTable(runs: readonly ToldRun[]): string {
-  const cell = (text: string) => escapeHtml(text).replaceAll("|", "\\|").replaceAll(/\s+/g, " ");
-  const rows = runs.map(({ results }) =>
-    `| ${cell(results.name)} | ${wordOf(results)} | ${
-      results.valid === true ? "" : cell(results.reason)
-    } | \`${results.command.replaceAll("`", "'").replaceAll("|", "\\|")}\` |\n`
-  );
+  const rows = runs.map(({ results }) => {
+    const reason = results.valid === true ? "" : results.reason;
+    const cells = [
+      codeCell(results.name),
+      wordOf(results),
+      codeCell(reason),
+      codeCell(results.command),
+    ];
+    return `| ${cells.join(" | ")} |\n`;
+  });
   return `| run | verdict | why | again |\n| --- | --- | --- | --- |\n${rows.join("")}`;
 }

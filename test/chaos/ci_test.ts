@@ -20,5 +20,15 @@ Deno.test("JUnit's XML tells violations from runs that proved nothing, whatever 
 Deno.test("the summary is one row a run", () => {
   const lines = summaryTable(runs as never).trimEnd().split("\n");
   assertEquals(lines.length, 5);
-  assertStringIncludes(lines[3]!, "violation | a &lt;b>");
+  assertStringIncludes(lines[3]!, "violation | `a <b> & \\u0000 \\| c` |");
+});
+
+Deno.test("the summary shows a system's Markdown and control characters as text", () => {
+  const reason = "`![x](http://example.test/x) @team\x9b \\| <img>\n# heading";
+  const results = { name: "*run*", valid: false, reason, command: "chaos\n| forged |" };
+  const rows = summaryTable([{ dir: "d", results }] as never).trimEnd().split("\n").slice(2);
+  assertEquals(rows, [
+    "| `*run*` | violation | `'![x](http://example.test/x) @team\\u009b \\ \\| <img> # heading` | " +
+    "`chaos \\| forged \\|` |",
+  ]);
 });

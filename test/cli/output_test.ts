@@ -95,3 +95,12 @@ Deno.test("a terminal shows what it would obey", async () => {
   assertEquals((await run(["get", "binary", "--raw"], terminal)).outBytes[1], 255);
   assertEquals((await run(["get", "binary"], { env })).outBytes, new Uint8Array([0, 255]));
 });
+
+Deno.test("elect prints a leader's JSON value as JSON, with control characters escaped", async () => {
+  const body = JSON.stringify({ name: "cron", value: { host: "h\x9b1" }, ttl: 600 });
+  const headers = { "content-type": "application/json" };
+  const url = `http://${cluster.nodes[0].http}/election`;
+  await (await fetch(url, { method: "POST", headers, body })).body?.cancel();
+  const { out } = await run(["elect", "cron"], { env, terminal: true });
+  assertEquals(out, '{"host":"h\\u009b1"}\n');
+});

@@ -4,7 +4,7 @@ import type { Command } from "commander";
 import type { Lease } from "../../client/mod.ts";
 import type { Context, Run } from "../context.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
-import { parseDuration } from "../format.ts";
+import { parseDuration, valueText } from "../format.ts";
 import { NotRun, ProcessTree } from "../process_tree.ts";
 
 /** After the lock was lost, until a command that does not end is killed. */
@@ -125,7 +125,9 @@ async function elect(
   if (value === undefined) {
     const leader = await kv.leader(name, { signal });
     if (leader === undefined) throw new Exit(EXIT.notFound, `${name} has no leader`);
-    return context.tell(leader, String(leader.value));
+    const text = valueText(leader.value);
+    const isExact = typeof leader.value === "string" && !context.io.out.isTerminal;
+    return context.tell(leader, text, isExact ? leader.value : text);
   }
   const ttlMs = options.ttl === undefined ? undefined : parseDuration(options.ttl);
   const leadership = await kv.elect(name, value, { ttlMs, signal });

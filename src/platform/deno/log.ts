@@ -1,5 +1,6 @@
 // Log as JSON lines on standard error. A disabled level costs one comparison.
 
+import { escapeControls } from "../../base/control_characters.ts";
 import type { Log, LogLevel } from "../ports.ts";
 
 const RANKS: Record<LogLevel, number> = { debug: 0, info: 1, warn: 2, error: 3 };
@@ -19,8 +20,14 @@ function writeLine(line: string): void {
 export class DenoLog implements Log {
   readonly #level: LogLevel;
   readonly #fields: Record<string, unknown>;
+  readonly #write: (line: string) => void;
 
-  constructor(level: LogLevel, fields: Record<string, unknown> = {}) {
+  constructor(
+    level: LogLevel,
+    fields: Record<string, unknown> = {},
+    write: (line: string) => void = writeLine,
+  ) {
+    this.#write = write;
     this.#level = level;
     this.#fields = fields;
   }
@@ -28,10 +35,11 @@ export class DenoLog implements Log {
   log(level: LogLevel, message: string, fields?: Record<string, unknown>): void {
     if (RANKS[level] < RANKS[this.#level]) return;
     const time = new Date().toISOString();
-    writeLine(`${JSON.stringify({ time, level, message, ...this.#fields, ...fields })}\n`);
+    const line = JSON.stringify({ time, level, message, ...this.#fields, ...fields });
+    this.#write(`${escapeControls(line)}\n`);
   }
 
   with(fields: Record<string, unknown>): Log {
-    return new DenoLog(this.#level, { ...this.#fields, ...fields });
+    return new DenoLog(this.#level, { ...this.#fields, ...fields }, this.#write);
   }
 }

@@ -14,7 +14,7 @@ import { parseQuery, partitionIn } from "./request_key.ts";
 import type { ApiDescription, DocumentRoute, Route, RouteHost } from "./route.ts";
 import type { RouteTarget } from "./route_target.ts";
 import { ROUTES } from "./routes.ts";
-import { TimeSlices } from "./time_slices.ts";
+import { TimeSlices } from "../node/time_slices.ts";
 import { refuseConditions, refuseUnmet } from "./unmet_headers.ts";
 
 /** What was loaded, once a process. */

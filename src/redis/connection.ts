@@ -5,15 +5,18 @@ import {
   REDIS_PIPELINE_MAX,
   REDIS_PUSHED_SIZE_BYTES_MAX,
   REDIS_READ_SIZE_BYTES_MAX,
+  REDIS_REPLY_SIZE_BYTES_MAX,
 } from "../base/limits.ts";
 import type { Address, Connection } from "../platform/ports.ts";
 import { Client, type Line } from "./client.ts";
 import type { Door } from "./door.ts";
 import { UNBLOCKED } from "./blocking/blocking_call.ts";
 import { Pipeline } from "./execution/pipeline.ts";
-import { ErrorReply, type PushReply, type Reply, ReplyBuffer } from "./protocol/reply.ts";
+import { ErrorReply, type PushReply, type Reply } from "./protocol/reply.ts";
 import { ProtocolError, type Request, RequestParser } from "./protocol/request_parser.ts";
 import { ReadAhead } from "./execution/read_ahead.ts";
+import { ReplyBuffer } from "./protocol/reply_encoder.ts";
+import { REPLY_TOO_LARGE } from "./budget.ts";
 
 /** Requests that a web page can make a browser send begin like this. Redis, too, closes such connections. */
 const WEB_REQUEST = /^(?:post|host:)$/i;
@@ -58,6 +61,7 @@ export class ClientConnection implements Line {
     this.client = new Client(id, connection.remote, local, isStrict, nowMs, this);
     this.#pipeline = new Pipeline(door, this.client, {
       answer: (reply) => this.#answer(reply),
+      unsentBytes: () => this.#answers.length,
       relieve: () => this.#write(),
     });
   }
@@ -137,9 +141,11 @@ export class ClientConnection implements Line {
 
   #answer(reply: Reply): void {
     const { client } = this;
+    if (this.#isCut) return;
     switch (client.silence) {
       case "none":
-        return this.#answers.add(reply, client.resp);
+        if (this.#answers.add(reply, client.resp, REDIS_REPLY_SIZE_BYTES_MAX)) return;
+        return void this.#answers.add(REPLY_TOO_LARGE, client.resp);
       case "this and next":
         client.silence = "next";
         return;
@@ -222,6 +228,7 @@ export class ClientConnection implements Line {
       this.#pushedBytes = 0;
       return true;
     } catch {
+      this.cut(); // From now on replies are dropped instead of queued.
       return false;
     } finally {
       this.#stalledSinceMs = undefined;

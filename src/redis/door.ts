@@ -43,12 +43,13 @@ import { Notifications } from "./push/notifications.ts";
 import { Tally } from "./push/tally.ts";
 import { Tracking } from "./push/tracking.ts";
 import { withTypes } from "./types_told.ts";
-import { ErrorReply, replyText } from "./protocol/reply.ts";
+import { ErrorReply } from "./protocol/reply.ts";
 import { type Drafted, ReadsThenWrites } from "./execution/read_then_write.ts";
 import { SEVERAL, SpreadKeyspace } from "./spread.ts";
 import { BlockedClients } from "./blocking/blocked_clients.ts";
 import { Scripts } from "./scripts/scripts.ts";
 import { bytesFromLatin1 } from "../base/bytes.ts";
+import { replyText } from "./protocol/reply_encoder.ts";
 
 export interface DoorOptions {
   readonly service: NodeService;

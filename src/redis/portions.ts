@@ -2,13 +2,18 @@
 // that are cut where they may be.
 
 import { assert } from "../base/assert.ts";
-import { READ_RECORDS_MAX, READ_SIZE_BYTES_MAX, TXN_OPERATIONS_MAX } from "../base/limits.ts";
+import {
+  READ_RECORDS_MAX,
+  REDIS_REPLY_SIZE_BYTES_MAX,
+  TXN_OPERATIONS_MAX,
+} from "../base/limits.ts";
 import type { Failure } from "../node/service.ts";
 import { storedLength } from "../store/mod.ts";
 import type { Key, TxnOperation, TxnOperationResult } from "../store/types.ts";
 import type { Call, Work } from "./commands/command.ts";
 import { type Done, isRead } from "./execution/answers.ts";
-import { ErrorReply, NO_LIST, type Reply } from "./protocol/reply.ts";
+import { NO_LIST, type Reply } from "./protocol/reply.ts";
+import { REPLY_TOO_LARGE } from "./budget.ts";
 
 /** Work on its way. */
 export interface Task {
@@ -123,10 +128,6 @@ export function singlesOf(portion: Portion): Portion[] {
 /** What became of a portion. */
 export type Delivered = Failure | Omit<Done, "appliedIndex">;
 
-const ANSWER_TOO_LONG = new ErrorReply(
-  `ERR the answer would have more than ${READ_SIZE_BYTES_MAX} bytes`,
-);
-
 /** Gives its tasks their part of the outcome. Returns how many bytes of values they got. */
 export function deliver({ owners, places }: Portion, outcome: Delivered): number {
   let readBytes = 0;
@@ -143,8 +144,8 @@ export function deliver({ owners, places }: Portion, outcome: Delivered): number
       const sizeBytes = storedLength(result.record.value);
       readBytes += sizeBytes;
       owner.readBytes += sizeBytes;
-      if (owner.readBytes <= READ_SIZE_BYTES_MAX) return;
-      owner.reply = ANSWER_TOO_LONG;
+      if (owner.readBytes <= REDIS_REPLY_SIZE_BYTES_MAX) return;
+      owner.reply = REPLY_TOO_LARGE;
       owner.results.length = 0;
     }
   });

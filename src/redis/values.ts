@@ -6,12 +6,13 @@ import { bytesFromLatin1, isUtf8 } from "../base/bytes.ts";
 import { Slab } from "../base/codec.ts";
 import { BYTES_TYPE, TEXT_TYPE } from "../base/content_type.ts";
 import type { CommandValue, StoredValue } from "../store/mod.ts";
-import { commandValueLength, plainValue, wholeValue } from "../store/mod.ts";
+import { commandValueLength, plainLength, wholeValue } from "../store/mod.ts";
 import type { ContentType, RecordView } from "../store/types.ts";
 import { CommandError, type Work } from "./commands/command.ts";
 import { OPERATION_ERRORS, WRONG_TYPE } from "./errors.ts";
-import type { ErrorReply } from "./protocol/reply.ts";
+import { DeferredString, type ErrorReply } from "./protocol/reply.ts";
 import { kindOf } from "./structures/structure.ts";
+import { readValue } from "./structures/structures.ts";
 
 /** Bytes of a request as a value to write. */
 export interface Written {
@@ -42,7 +43,13 @@ export function checkString(record: RecordView | undefined): void {
 /** The string that a key holds, one character per byte; null if there is none. Throws as {@linkcode checkString}. */
 export function stringOf(record: RecordView | undefined): string | null {
   checkString(record);
-  return record === undefined ? null : plainValue(wholeValue(record.value));
+  return record === undefined ? null : readValue(record.value);
+}
+
+/** Returns a string for a reply of many strings. A compressed one is expanded only as it is sent. */
+export function deferString({ value }: RecordView): string | DeferredString {
+  if (typeof value === "string") return value;
+  return new DeferredString(plainLength(value), () => readValue(value));
 }
 
 /** What the state holds, as a command carries it to another key. */

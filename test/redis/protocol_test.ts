@@ -15,8 +15,6 @@ import {
   NO_LIST,
   OK,
   type Reply,
-  ReplyBuffer,
-  replyText,
   SetReply,
   TextReply,
 } from "../../src/redis/protocol/reply.ts";
@@ -27,6 +25,7 @@ import {
 } from "../../src/redis/protocol/request_parser.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { testSeed } from "../support/seed.ts";
+import { ReplyBuffer, replyText } from "../../src/redis/protocol/reply_encoder.ts";
 
 /** All requests in `text`, handed over in pieces of the lengths that `pieceBytes` gives. */
 function parse(

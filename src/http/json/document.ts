@@ -5,7 +5,7 @@ import { utf8TextOrUndefined } from "../../base/bytes.ts";
 import { parseExactJson } from "../../base/exact_json.ts";
 import { DOCUMENT_LIST_MAX, JSON_DEPTH_MAX } from "../../base/limits.ts";
 import { RequestError } from "../problem.ts";
-import type { TimeSlices } from "../time_slices.ts";
+import type { TimeSlices } from "../../node/time_slices.ts";
 import { JsonFault, JsonScan, type ListPlace } from "./scan.ts";
 
 /** Up to this length JSON is parsed in one go: a few ms at worst. */

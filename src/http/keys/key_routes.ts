@@ -39,7 +39,7 @@ import {
 import { flagOf } from "../request_key.ts";
 import { ttlMsOf, ttlMsOfBody } from "./time_to_live.ts";
 import { appendStaleness, consistencyOf } from "../staleness.ts";
-import { TimeSlices } from "../time_slices.ts";
+import { TimeSlices } from "../../node/time_slices.ts";
 import { refuseUnmet } from "../unmet_headers.ts";
 import { plainLength } from "../../store/mod.ts";
 import { inPieces } from "../pieces.ts";

@@ -6,6 +6,7 @@ import type { Queued, Sight } from "../client.ts";
 import type { Call, Command, Edit, Work } from "../commands/command.ts";
 import { NO_LIST, type Reply } from "../protocol/reply.ts";
 import { DryRun, Impossible } from "./dry_run.ts";
+import { checkReplySize, OverBudget, withBudget } from "../budget.ts";
 
 /** What another node is told of a draft, to carry it out in this one's place (errands.ts). */
 export interface Errand {
@@ -70,10 +71,10 @@ const NO_ROOM = { valueSizeBytesMax: 0, documentSizeBytesMax: Infinity };
 export function located(draft: Draft): Draft {
   if (draft.keys.length > 0) return draft;
   try {
-    draft.tryOut(new DryRun(Basis.empty(), NO_ROOM));
+    withBudget(() => draft.tryOut(new DryRun(Basis.empty(), NO_ROOM)));
   } catch (error) {
     if (error instanceof Unread) return { ...draft, keys: error.keys };
-    if (!(error instanceof Impossible)) throw error;
+    if (!(error instanceof Impossible || error instanceof OverBudget)) throw error;
   }
   return draft;
 }
@@ -82,11 +83,12 @@ export function located(draft: Draft): Draft {
 export function replyAlone(draft: Draft): Reply {
   const dryRun = new DryRun(Basis.empty(), NO_ROOM);
   try {
-    const reply = draft.tryOut(dryRun);
+    const reply = withBudget(() => draft.tryOut(dryRun));
+    checkReplySize(reply);
     dryRun.done(0);
     return reply;
   } catch (error) {
-    if (error instanceof Impossible) return error.reply;
+    if (error instanceof Impossible || error instanceof OverBudget) return error.reply;
     throw error;
   }
 }

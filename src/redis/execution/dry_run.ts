@@ -11,8 +11,9 @@ import {
   isLong,
   type Lists,
   listsMadeBy,
-  LongDraft,
+  type LongDraft,
   Overlay,
+  plainLength,
   runExtendedTxn,
   storedLength,
   txnLimits,
@@ -40,7 +41,7 @@ import {
 import { TOO_LONG_HERE, WRONG_TYPE } from "../errors.ts";
 import { sizeBytesOf } from "./answers.ts";
 import { NetChanges } from "./net_changes.ts";
-import { ErrorReply, type Reply } from "../protocol/reply.ts";
+import { DeferredString, ErrorReply, type Reply } from "../protocol/reply.ts";
 import { replying, replyOf } from "../replies.ts";
 import {
   type Held,
@@ -51,7 +52,7 @@ import {
   textIn,
 } from "../structures/structures.ts";
 import type { KeptStructures } from "../structures/kept_structures.ts";
-import { LongSortedSet } from "../structures/long_collections.ts";
+import { LongSortedSet, MeteredDraft } from "../structures/long_collections.ts";
 import { LongStream } from "../structures/long_stream.ts";
 import {
   type CollectionKind,
@@ -64,11 +65,13 @@ import {
   kindOf,
   type LongStructure,
   longStructure,
+  storageCost,
   type Structure,
   type StructureKinds,
 } from "../structures/structure.ts";
 import { withType } from "../types_told.ts";
 import { tooLong } from "../values.ts";
+import { Cost, spend } from "../budget.ts";
 
 /** The commands can't be carried out: nothing of them will be. */
 export class Impossible extends Error {
@@ -227,13 +230,18 @@ export class DryRun implements Structures {
       if (after !== undefined) this.afterwards(() => after(call));
       return command.answer(call);
     }
-    if ("work" in command) return this.run(command.work(call));
+    if ("work" in command) {
+      const reply = this.run(command.work(call));
+      if (!Array.isArray(reply)) return reply;
+      return reply.map((item) => item instanceof DeferredString ? item.read() : item);
+    }
     return "edit" in command ? this.edit(command.edit(call)) : this.revise(command.revise(call));
   }
 
   /** Undefined if they are too much for one transaction; then nothing was done. */
   #apply(operations: readonly TxnOperation[]): readonly TxnOperationResult[] | undefined {
     if (operations.length === 0) return [];
+    spend(operations.length * Cost.key);
     const moved = operations.filter((one) => one.kind === "move")
       .map((move) => [move.key, this.#beginMove(move)] as const);
     const { result } = runExtendedTxn(
@@ -257,6 +265,9 @@ export class DryRun implements Structures {
       const operation = operations[i];
       if (!hasEffect(one) || !("key" in operation)) return;
       this.#writtenBytes += sizeBytesOf(operation);
+      // A partial write copies the whole value.
+      const after = operation.kind === "touch" ? undefined : this.#overlay.get(operation.key);
+      if (after !== undefined) spend(plainLength(after.value) * Cost.copiedByte);
       this.#changes.note(operation);
       const isKept = operation.kind === "touch" && this.#overlay.get(operation.key) !== undefined;
       if (!isKept) this.#opened.delete(operation.key);
@@ -316,7 +327,7 @@ export class DryRun implements Structures {
     const made = this.#changes.madeBy(key);
     const lists = made === undefined ? this.#basis.lists(key) : listsMadeBy(made.edits);
     if (lists === undefined) throw new Impossible(LONG_ELSEWHERE);
-    const draft = new LongDraft(lists);
+    const draft = new MeteredDraft(lists);
     this.#drafts.push(draft);
     return longStructure(kind, draft);
   }
@@ -364,6 +375,7 @@ export class DryRun implements Structures {
     }
     // Its edits are taken at the end.
     if (isLongStructure(structure)) return this.#changes.noteEdited(key);
+    spend(storageCost(structure));
     const value = bytesFromLatin1(encodeStructure(structure));
     const longest = Math.min(this.#documentSizeBytesMax, this.#limits.valueSizeBytesMax);
     if (value.length > longest && this.#documentSizeBytesMax === Infinity) {

@@ -16,11 +16,12 @@ import type { Call, PlainManner } from "../commands/command.ts";
 import { inDatabase } from "../commands/in_database.ts";
 import { spelledOut } from "../commands/scripting.ts";
 import type { Door } from "../door.ts";
-import { ErrorReply, NO_LIST, replyText, WrittenReply } from "../protocol/reply.ts";
+import { ErrorReply, NO_LIST, WrittenReply } from "../protocol/reply.ts";
 import { errorReply } from "../replies.ts";
 import { type Drafting, draftOf, draftOfEdit, draftOfWork, type Errand } from "./drafts.ts";
 import type { Drafted } from "./read_then_write.ts";
 import { executionOf, placeOf } from "./transaction.ts";
+import { measureReply, replyText } from "../protocol/reply_encoder.ts";
 
 /** The way from door to door. */
 export interface Errands {
@@ -153,8 +154,10 @@ function answerOf({ resp }: Client, drafted: Drafted, words?: readonly string[])
   if (!drafted.ok) return writeHead({ failure: drafted }).take();
   const { reply } = drafted;
   if (reply instanceof ErrorReply) return writeHead({ error: reply.text }).take();
+  if (measureReply(reply, resp, REDIS_ERRAND_SIZE_BYTES_MAX) > REDIS_ERRAND_SIZE_BYTES_MAX) {
+    return writeHead({ error: TOO_LONG.text }).take();
+  }
   const text = replyText(reply, resp);
-  if (text.length > REDIS_ERRAND_SIZE_BYTES_MAX) return writeHead({ error: TOO_LONG.text }).take();
   const isNothing = reply === null || reply === NO_LIST;
   return writeHead({ isNothing, words }).latin1(text).take();
 }

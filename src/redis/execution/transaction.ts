@@ -26,6 +26,8 @@ import type { DryRun } from "./dry_run.ts";
 import { errorReply, replyOf } from "../replies.ts";
 import { SEVERAL } from "../spread.ts";
 import { tooLong } from "../values.ts";
+import { CommittedReplies, replyWithinBudget } from "../budget.ts";
+import { TimeSlices } from "../../node/time_slices.ts";
 
 /** Keys that WATCH was told. */
 type Watched = ReadonlyMap<Key, Sight>;
@@ -146,14 +148,17 @@ function workOf(steps: readonly Step[], watched: Watched): Work | undefined {
       const seen = results.slice(operations.length);
       if (seen.some((one, i) => (recordOf(one)?.revision ?? 0) !== revisions[i])) return NO_LIST;
       let at = 0;
-      return steps.map((step, i) => {
-        if (!("reply" in step)) {
-          const work = works[i]!;
-          return replyOf(work, results.slice(at, at += work.operations.length), timeMs);
+      const committed = new CommittedReplies(steps.length);
+      steps.forEach((step, i) => {
+        if ("reply" in step) {
+          step.after?.();
+          return committed.add(step.reply);
         }
-        step.after?.();
-        return step.reply;
+        const work = works[i]!;
+        const own = results.slice(at, at += work.operations.length);
+        committed.add(replyWithinBudget(() => replyOf(work, own, timeMs)));
       });
+      return committed.replies;
     },
   };
 }
@@ -231,8 +236,12 @@ async function executeInParts(
   const first = endOfPart(queued, 0);
   const begun = await executeTogether(call, queued.slice(0, first), watched);
   if (!Array.isArray(begun)) return begun; // nothing was done
-  const replies: Reply[] = begun;
+  const committed = new CommittedReplies(queued.length);
+  for (const reply of begun) committed.add(reply);
+  const { replies } = committed;
+  const slices = new TimeSlices(call.door.clock);
   while (replies.length < queued.length) {
+    if (slices.isOver) await slices.rest();
     const at = replies.length;
     const part = queued.slice(at, Math.max(at + 1, endOfPart(queued, at)));
     const [{ command, words }] = part;
@@ -245,7 +254,7 @@ async function executeInParts(
       reply = errorReply(error);
     }
     // An error of the whole EXEC would say that nothing was done.
-    replies.push(...Array.isArray(reply) ? reply : part.map(() => reply));
+    for (const one of Array.isArray(reply) ? reply : part.map(() => reply)) committed.add(one);
   }
   return replies;
 }

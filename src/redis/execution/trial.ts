@@ -14,6 +14,7 @@ import type { Draft } from "./drafts.ts";
 import { sizeBytesOf } from "./answers.ts";
 import { ErrorReply, type Reply } from "../protocol/reply.ts";
 import { DryRun, type DryRunLimits, Impossible } from "./dry_run.ts";
+import { checkReplySize, OverBudget, spentFraction, withBudget } from "../budget.ts";
 
 /** What the first drafts of a group come to. */
 export interface Tried {
@@ -44,6 +45,9 @@ const TOO_LARGE = new ErrorReply("ERR the transaction would write too much; noth
 const COMPARE_OVERHEAD_BYTES = 16;
 const OPERATION_OVERHEAD_BYTES = 64;
 
+/** The part of the budget after which no further draft joins a group. */
+const GROUP_BUDGET_FRACTION = 0.25;
+
 /** Keys whose records are needed to try the first `count` drafts of a group. */
 export interface Lacking {
   readonly count: number;
@@ -60,6 +64,15 @@ export function tryTogether(
   basis: Basis,
   options: TrialOptions,
 ): Tried | Untogether | Lacking {
+  // If a group exceeds the budget, it is split until the draft that is to blame runs alone.
+  return withBudget(() => tryWithinBudget(group, basis, options));
+}
+
+function tryWithinBudget(
+  group: readonly Draft[],
+  basis: Basis,
+  options: TrialOptions,
+): Tried | Untogether | Lacking {
   const { clock } = options;
   const dryRun = new DryRun(basis, options);
   const endMs = clock.monotonicMs() + REDIS_TRY_MS_MAX;
@@ -69,9 +82,12 @@ export function tryTogether(
   try {
     for (const draft of group) {
       if (count > 0 && (dryRun.isFull || clock.monotonicMs() >= endMs)) break;
+      if (spentFraction() > GROUP_BUDGET_FRACTION) break;
       count++;
       try {
-        replies.push(draft.tryOut(dryRun));
+        const reply = draft.tryOut(dryRun);
+        checkReplySize(reply);
+        replies.push(reply);
       } catch (error) {
         // The others are tried all the same, to learn of their keys: each look at more takes its time.
         if (error instanceof Unread) { for (const key of error.keys) missing.add(key); }
@@ -94,7 +110,9 @@ export function tryTogether(
     };
   } catch (error) {
     if (basis.guessed.size > 0) return { count, missing: basis.guessed };
-    if (error instanceof Impossible) return { count, reply: error.reply };
+    if (error instanceof Impossible || error instanceof OverBudget) {
+      return { count, reply: error.reply };
+    }
     // A fault of this program. Other clients' commands are in the same group, and go on without the one that fails.
     const reply = new ErrorReply(`ERR the command failed, and nothing was done: ${error}`);
     return { count, reply };

@@ -105,7 +105,7 @@ export function pushReply(
   } else if (reply instanceof PushReply) pushList(reply.items);
   else {
     assert(!(reply instanceof WrittenReply), "what scripts ask for is answered here");
-    pushList(reply);
+    pushList(reply as readonly Reply[]); // `DryRun.carryOut` has read deferred strings.
   }
 }
 

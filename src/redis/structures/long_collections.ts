@@ -3,26 +3,54 @@
 
 import { latin1FromRange } from "../../base/bytes.ts";
 import { REDIS_ITEMS_CHANGED_MAX, REDIS_ITEMS_READ_MAX } from "../../base/limits.ts";
-import {
-  compareBytes,
-  Item,
-  type ItemList,
-  type LongDraft,
-  NewItem,
-  scoreAt,
-} from "../../store/mod.ts";
+import { compareBytes, Item, type ItemList, LongDraft, NewItem, scoreAt } from "../../store/mod.ts";
 import { CommandError } from "../commands/command.ts";
 import type { Scored } from "./sorted_set.ts";
+import { Cost, spend, spendBytes } from "../budget.ts";
 
 const made = new NewItem();
 const seen = new Item();
 
+/** A draft that charges its edits to the request's budget. */
+export class MeteredDraft extends LongDraft {
+  override splice(number: number, place: number, removed: number, item?: ItemBytes): void {
+    spend(item === undefined ? Cost.edit : editCost(item));
+    super.splice(number, place, removed, item);
+  }
+
+  override append(number: number, count: number, items: Iterable<ItemBytes>): void {
+    const charged = Iterator.from(items).map((item) => {
+      spend(editCost(item) - Cost.edit / 2); // Appending moves no other item.
+      return item;
+    });
+    super.append(number, count, charged);
+  }
+}
+
+type ItemBytes = Pick<Item, "bytes" | "at" | "end">;
+
+function editCost({ at, end }: ItemBytes): number {
+  return Cost.edit + (end - at) * Cost.scannedByte;
+}
+
+/** Returns the place of the key that `item` holds, as `ItemList.find` does, and charges the search. */
+export function findKey(list: ItemList, { bytes, keyAt, end }: NewItem): number {
+  spend(Cost.search + (end - keyAt) * Cost.scannedByte);
+  return list.find(bytes, keyAt, end);
+}
+
+function copyText(bytes: Uint8Array, start: number, end: number): string {
+  spend(Cost.readMember);
+  spendBytes(end - start);
+  return latin1FromRange(bytes, start, end);
+}
+
 export function keyIn({ bytes, keyAt, valueAt }: Item): string {
-  return latin1FromRange(bytes, keyAt, valueAt);
+  return copyText(bytes, keyAt, valueAt);
 }
 
 export function valueIn({ bytes, valueAt, end }: Item): string {
-  return latin1FromRange(bytes, valueAt, end);
+  return copyText(bytes, valueAt, end);
 }
 
 /** Throws CommandError if these are more members than a command may look at (RULES 77). */
@@ -65,8 +93,7 @@ abstract class LongCollection {
 
   /** Where an item with this key is, or would be; `found` of the list says which. */
   protected placeOf(list: ItemList, key: string): number {
-    const { bytes, keyAt, end } = made.begin(key.length).text(key);
-    return list.find(bytes, keyAt, end);
+    return findKey(list, made.begin(key.length).text(key));
   }
 
   /** The list whose keys are members or fields alone. */
@@ -188,11 +215,17 @@ export class LongList extends LongCollection implements Iterable<string> {
   /** Places in [from, to), which is not empty, of members that equal a text, ascending. They are compared where they stand. */
   search(text: string, from: number, to: number): number[] {
     const list = this.draft.list(0);
+    spend(text.length * Cost.copiedByte);
     const { bytes, keyAt, end } = made.begin(0).text(text);
     const found: number[] = [];
     list.walk(from, (item, place) => {
-      const order = compareBytes(item.bytes, item.valueAt, item.end, bytes, keyAt, end);
-      if (order === 0) found.push(place);
+      const isSameLength = item.end - item.valueAt === text.length;
+      spend(Cost.element + (isSameLength ? text.length * Cost.copiedByte : 0));
+      if (
+        isSameLength && compareBytes(item.bytes, item.valueAt, item.end, bytes, keyAt, end) === 0
+      ) {
+        found.push(place);
+      }
       return place + 1 < to;
     });
     return found;
@@ -209,7 +242,7 @@ export class LongList extends LongCollection implements Iterable<string> {
 }
 
 function scoredIn({ bytes, keyAt, valueAt }: Item): Scored {
-  return { score: scoreAt(bytes, keyAt), member: latin1FromRange(bytes, keyAt + 8, valueAt) };
+  return { score: scoreAt(bytes, keyAt), member: copyText(bytes, keyAt + 8, valueAt) };
 }
 
 /**
@@ -250,8 +283,7 @@ export class LongSortedSet extends LongCollection {
   }
 
   #placeOf(member: string, score: number): number {
-    const { bytes, keyAt, end } = made.begin(8 + member.length).score(score).text(member);
-    return this.draft.list(0).find(bytes, keyAt, end);
+    return findKey(this.draft.list(0), made.begin(8 + member.length).score(score).text(member));
   }
 
   countBefore(order: (one: Scored) => number): number {

@@ -10,10 +10,11 @@ import {
   sizedText,
   StreamItemReader,
 } from "../../store/mod.ts";
-import { keyIn, readItems, valueIn } from "./long_collections.ts";
+import { findKey, keyIn, readItems, valueIn } from "./long_collections.ts";
 import { type Entry, Stream } from "./stream.ts";
 import { ConsumerGroup, type Pending, type PendingItems } from "./stream_group.ts";
 import type { ItemsById, StreamId } from "./stream_id.ts";
+import { Cost, spend } from "../budget.ts";
 
 const [ENTRIES, FACTS, PENDING, BY_CONSUMER] = [0, 1, 2, 3];
 /** Later than an id, and than the text of a consumer. */
@@ -22,8 +23,7 @@ const made = new NewItem();
 const seen = new Item();
 
 function find(draft: LongDraft, list: number, key: string): number {
-  const { bytes, keyAt, end } = made.begin(key.length).text(key);
-  return draft.list(list).find(bytes, keyAt, end);
+  return findKey(draft.list(list), made.begin(key.length).text(key));
 }
 
 /** Gives a key another value; undefined: none. */
@@ -52,7 +52,9 @@ class LongEntries implements ItemsById<Entry> {
   #entryIn(item: Item): Entry {
     const texts = new StreamItemReader(valueIn(item));
     const [fields, values]: [string[], string[]] = [[], []];
+    spend(Cost.search); // Formatting the id.
     while (texts.hasMore) {
+      spend(Cost.readMember);
       fields.push(texts.text());
       values.push(texts.text());
     }
@@ -113,6 +115,7 @@ class LongPending implements PendingItems {
   }
 
   #pendingIn(item: Item): Pending {
+    spend(Cost.search); // Formatting the id.
     const held = new StreamItemReader(valueIn(item));
     const [deliveredMs, deliveries] = [held.number(), held.number()];
     const id = idIn(keyIn(item).slice(this.#group.length));

@@ -24,6 +24,8 @@ import { LongStream } from "./long_stream.ts";
 import { type Scored, SortedSet } from "./sorted_set.ts";
 import { Stream } from "./stream.ts";
 import { streamDocument, streamOf } from "./stream_document.ts";
+import { Cost } from "../budget.ts";
+import { REDIS_DOCUMENT_SIZE_BYTES_MAX } from "../../base/limits.ts";
 
 /** As commands use them: short ones are read from documents, long ones stand in lists. */
 export interface StructureKinds {
@@ -120,6 +122,35 @@ function documentOf(structure: ShortCollection, quote: Quote): string {
     return `[${pairs.join()}]`;
   }
   return `[${Array.from(structure, quote).join()}]`;
+}
+
+/** Returns the units of work that writing the structure takes. Its members may share strings. */
+export function storageCost(structure: ShortStructure): number {
+  let count = 0;
+  let sizeBytes = 0;
+  const add = (text: string) => {
+    count++;
+    sizeBytes += text.length;
+  };
+  if (structure instanceof Stream) {
+    for (const { fields, values } of structure.entries.slice()) {
+      fields.forEach(add);
+      values.forEach(add);
+    }
+    for (const { pending } of structure.groups.values()) count += 2 * pending.length;
+  } else if (structure instanceof SortedSet) {
+    for (const { member } of structure.ranked) add(member);
+    count *= 2; // A long sorted set keeps each member in two lists.
+  } else if (structure instanceof Map) {
+    for (const [field, value] of structure) {
+      add(field);
+      sizeBytes += value.length;
+    }
+  } else for (const member of structure) add(member);
+  const perMember = sizeBytes + count > REDIS_DOCUMENT_SIZE_BYTES_MAX
+    ? Cost.storedMember
+    : Cost.element;
+  return count * perMember + sizeBytes * Cost.documentByte;
 }
 
 /** The document, one character per byte. */

@@ -1,6 +1,13 @@
 // What commands on structures work with: the structures that some keys hold, to be looked at and changed in place.
 
-import { isLong, plainValue, storedLength, wholeValue } from "../../store/mod.ts";
+import {
+  isLong,
+  plainLength,
+  plainValue,
+  storedLength,
+  type StoredValue,
+  wholeValue,
+} from "../../store/mod.ts";
 import type { Key, RecordView } from "../../store/types.ts";
 import { CommandError } from "../commands/command.ts";
 import { TOO_LONG_HERE, WRONG_TYPE } from "../errors.ts";
@@ -11,6 +18,7 @@ import {
   kindOf,
   type StructureKinds,
 } from "./structure.ts";
+import { Cost, spend, spendBytes } from "../budget.ts";
 
 /** What a key may hold to clients of Redis. */
 export type Held = Kind | "string";
@@ -44,10 +52,14 @@ export function sizeBytesIn(record: RecordView | undefined): number | undefined 
   return record && record.key.length + record.contentType.length + storedLength(record.value);
 }
 
+/** Returns a value's plain bytes, and charges their decompression to the request's budget. */
+export function readValue(value: StoredValue): string {
+  if (typeof value !== "string") spendBytes(plainLength(value), Cost.scannedByte);
+  return plainValue(wholeValue(value));
+}
+
 export function textIn(record: RecordView | undefined): string | undefined {
-  return record !== undefined && heldIn(record) === "string"
-    ? plainValue(wholeValue(record.value))
-    : undefined;
+  return record !== undefined && heldIn(record) === "string" ? readValue(record.value) : undefined;
 }
 
 /** The structure in a record. Throws CommandError if it holds something else. */
@@ -58,7 +70,8 @@ export function structureOf<K extends Kind>(
   if (record === undefined) return undefined;
   if (kindOf(record.contentType) !== kind) throw new CommandError(WRONG_TYPE);
   if (isLong(record.value)) throw new CommandError(TOO_LONG_HERE);
-  const structure = decodeStructure(kind, plainValue(record.value));
+  spend(plainLength(record.value) * Cost.documentByte);
+  const structure = decodeStructure(kind, readValue(record.value));
   if (structure !== undefined) return structure;
   throw new CommandError(
     `ERR the value has the type of a ${kind}, but not its form: another door wrote it`,

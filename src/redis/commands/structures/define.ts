@@ -14,6 +14,7 @@ import {
 } from "../../structures/structure.ts";
 import { integerFrom, integerOf } from "../arguments.ts";
 import { type Call, type Command, CommandError, type Edit } from "../command.ts";
+import { Cost, spend } from "../../budget.ts";
 
 export const ONE_KEY = { first: 1, last: 1, step: 1 } as const;
 export const TWO_KEYS = { first: 1, last: 2, step: 1 } as const;
@@ -114,6 +115,7 @@ export interface Placed<T> {
 function placed<T>(members: Placed<T> | Iterable<T>): Placed<T> {
   if ("slice" in members) return members;
   const all = [...members];
+  spend(all.length * Cost.step);
   return { size: all.length, slice: (from, to) => all.slice(from, to) };
 }
 
@@ -188,11 +190,23 @@ export function sample<T>(
   const { size } = members;
   if (size === 0) return [];
   if ("draft" in members) checkCount(Math.min(size, Math.abs(count)));
-  const at = (place: number) => members.slice(place, place + 1)[0];
+  const at = (place: number) => {
+    spend("draft" in members ? Cost.search : Cost.element);
+    return members.slice(place, place + 1)[0];
+  };
   if (count < 0) {
     if (-count > SAMPLE_MAX) throw new CommandError("ERR value is out of range");
-    return Array.from({ length: -count }, () => at(random.int(size)));
+    spend(-count * Cost.element);
+    // With more draws than members, each member is read once and then shared.
+    const all = -count >= size ? members.slice(0, size) : undefined;
+    const drawn: T[] = [];
+    while (drawn.length < -count) {
+      const place = random.int(size);
+      drawn.push(all === undefined ? at(place) : all[place]);
+    }
+    return drawn;
   }
+  spend(Math.min(count, size) * Cost.hashedMember);
   if (count >= size) return [...members.slice(0, size)];
   // Places that were drawn stand for the ones that took theirs.
   const moved = new Map<number, number>();

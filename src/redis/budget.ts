@@ -1,0 +1,135 @@
+// Metering of the work and the reply of one Redis command, transaction or script.
+//
+// These run atomically, so they cannot yield to the event loop. Instead, every loop whose length a
+// client controls calls `spend` before it does the work, and the request fails once its budget is
+// used up. Work is counted in units, not measured with a clock, so a request succeeds or fails
+// regardless of the machine's load. The budget is ambient: metered code is synchronous, so only one
+// budget is open at a time. Outside `withBudget` nothing is counted.
+
+import { REDIS_REPLY_SIZE_BYTES_MAX, REDIS_WORK_UNITS_MAX } from "../base/limits.ts";
+import { ErrorReply, type Reply } from "./protocol/reply.ts";
+import { measureReply } from "./protocol/reply_encoder.ts";
+
+/** Units of work by kind. A unit is about a nanosecond of CPU time; see `bench:stalls`. */
+export const Cost = {
+  /** Copying one byte. */
+  copiedByte: 0.5,
+  /** Decompressing one byte, or inspecting it in JavaScript. */
+  scannedByte: 2,
+  /** One step of a tight loop: a comparison of a glob pattern, or a cell of the LCS table. */
+  step: 4,
+  /** Parsing or writing one byte of a structure's JSON document. */
+  documentByte: 8,
+  /** Passing over one member that is already in memory, or one element of a reply. */
+  element: 25,
+  /** Reading one member of a long structure. */
+  readMember: 100,
+  /** Adding one member to a hash table, or looking it up there. */
+  hashedMember: 120,
+  /** Searching a long structure for one member. */
+  search: 500,
+  /** One insertion into a long structure, or one removal from it. */
+  edit: 700,
+  /** Encoding one member of a document and converting it to an item of a long structure. */
+  storedMember: 900,
+  /** Reading or writing one key. */
+  key: 1000,
+} as const;
+
+export const REPLY_TOO_LARGE = new ErrorReply(
+  `ERR the reply would exceed the limit of ${REDIS_REPLY_SIZE_BYTES_MAX} bytes; ask for less at a time`,
+);
+const TOO_MUCH_WORK = new ErrorReply(
+  `ERR the request would exceed the CPU limit of ${REDIS_WORK_UNITS_MAX} work units; split it into smaller ones`,
+);
+
+/**
+ * Aborts the whole request. It is not a `CommandError`, because a command may be interrupted in the
+ * middle of a change: neither a transaction nor a script's `pcall` may continue after it.
+ */
+export class OverBudget extends Error {
+  override name = "OverBudget";
+
+  constructor(readonly reply: ErrorReply) {
+    super(reply.text);
+  }
+}
+
+let isOpen = false;
+let spentUnits = 0;
+let copiedBytes = 0;
+
+/** Runs synchronous work under a new budget, or under the open one. Throws {@linkcode OverBudget}. */
+export function withBudget<T>(run: () => T): T {
+  if (isOpen) return run();
+  isOpen = true;
+  try {
+    return run();
+  } finally {
+    isOpen = false;
+    spentUnits = 0;
+    copiedBytes = 0;
+  }
+}
+
+/** Builds a reply under a budget. Returns the error that names the limit if it is exceeded. */
+export function replyWithinBudget(build: () => Reply): Reply {
+  try {
+    return withBudget(build);
+  } catch (error) {
+    if (error instanceof OverBudget) return error.reply;
+    throw error;
+  }
+}
+
+/** Returns the fraction of the open budget that is spent. */
+export function spentFraction(): number {
+  return spentUnits / REDIS_WORK_UNITS_MAX;
+}
+
+/** Charges work that is about to be done. Throws {@linkcode OverBudget}. */
+export function spend(units: number): void {
+  if (isOpen && (spentUnits += units) > REDIS_WORK_UNITS_MAX) throw new OverBudget(TOO_MUCH_WORK);
+}
+
+/** Charges stored bytes that are about to be copied to the heap. Throws {@linkcode OverBudget}. */
+export function spendBytes(count: number, unitsPerByte: number = Cost.copiedByte): void {
+  if (!isOpen) return;
+  if ((copiedBytes += count) > REDIS_REPLY_SIZE_BYTES_MAX) throw new OverBudget(REPLY_TOO_LARGE);
+  spend(count * unitsPerByte);
+}
+
+/**
+ * Returns the encoded size of a reply, which may refer to one string many times. Throws
+ * {@linkcode OverBudget} if it is too large, so that nothing is committed for a reply that cannot
+ * be sent.
+ */
+export function checkReplySize(reply: Reply): number {
+  const sizeBytes = measureReply(reply, 2, REDIS_REPLY_SIZE_BYTES_MAX);
+  if (sizeBytes > REDIS_REPLY_SIZE_BYTES_MAX) throw new OverBudget(REPLY_TOO_LARGE);
+  return sizeBytes;
+}
+
+/** The room reserved for each reply of an EXEC: enough for the error that may replace it. */
+const SHORT_REPLY_SIZE_BYTES = 128;
+
+/**
+ * Bounds the reply of an EXEC whose writes are already committed. An error for the whole EXEC would
+ * claim that nothing was done, so each command whose reply does not fit gets an error of its own.
+ */
+export class CommittedReplies {
+  readonly replies: Reply[] = [];
+  #roomBytes: number;
+
+  constructor(commandCount: number) {
+    this.#roomBytes = REDIS_REPLY_SIZE_BYTES_MAX - (commandCount + 1) * SHORT_REPLY_SIZE_BYTES;
+  }
+
+  add(reply: Reply): void {
+    const sizeBytes = measureReply(reply, 2, this.#roomBytes + SHORT_REPLY_SIZE_BYTES);
+    const extraBytes = Math.max(0, sizeBytes - SHORT_REPLY_SIZE_BYTES);
+    const fits = extraBytes <= this.#roomBytes;
+    if (fits) this.#roomBytes -= extraBytes;
+    this.replies.push(fits ? reply : REPLY_TOO_LARGE);
+  }
+}

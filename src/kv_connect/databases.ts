@@ -161,7 +161,9 @@ export class Databases {
     }
     // Another node was faster.
     const got = result.kind === "txn" ? result.results[0] : undefined;
-    return await this.#own(database, got?.kind === "get" ? got.record : undefined);
+    if (got?.kind === "get" && !got.omitted) return await this.#own(database, got.record);
+    const { records: [current] } = await this.#read(database, [key], []);
+    return await this.#own(database, current);
   }
 
   // -------------------------------------------------------------------------------------------- reads
@@ -322,13 +324,12 @@ export class Databases {
       }
       if (result.kind !== "txn") throw new Refusal(400, `Not applied: ${result.kind}`);
       if (result.succeeded) return versionstampOf(generation, result.revision);
-      const [now, ...others] = result.results.map((got) =>
-        got.kind === "get" ? got.record : undefined
-      );
-      const found = readGeneration(now);
+      const [now, ...others] = result.results.filter((got) => got.kind === "get");
+      // Nothing was applied. If a replay omits the generation, the next attempt reads it again.
+      const found = now.omitted ? undefined : readGeneration(now.record);
       if (found?.clusterId !== owned.clusterId || found.generation !== generation) {
         this.#generations.delete(database.name);
-      } else if (others.every((record, i) => record?.revision === added[i].record?.revision)) {
+      } else if (others.every((got, i) => got.revision === (added[i].record?.revision ?? 0))) {
         return undefined;
       }
     }

@@ -7,7 +7,12 @@
 import { utf8Bytes, utf8TextOrUndefined } from "../base/bytes.ts";
 import { BytesReader, BytesWriter, CodecError } from "../base/codec.ts";
 import type { NodeId, PartitionId, ReplicaId } from "../base/ids.ts";
-import { readStoredValue, type StoredValue, writeStoredValue } from "../store/mod.ts";
+import {
+  heldWithoutRecord,
+  readStoredValue,
+  type StoredValue,
+  writeStoredValue,
+} from "../store/mod.ts";
 import type { Held, ItemsQuery, RecordView } from "../store/types.ts";
 import type { ChangesAnswer, Failure, MomentLook, ReadAnswer, WriteAnswer } from "./service.ts";
 
@@ -124,7 +129,8 @@ function withoutValue(record: RecordView, values: StoredValue[]): unknown {
 }
 
 function withoutHeldValue(held: Held, values: StoredValue[]): unknown {
-  return held.record === undefined ? held : { ...held, record: withoutValue(held.record, values) };
+  if (held.omitted || held.record === undefined) return held;
+  return { ...held, record: withoutValue(held.record, values) };
 }
 
 function packed(header: unknown, values: readonly StoredValue[]): Uint8Array<ArrayBuffer> {
@@ -184,11 +190,14 @@ function restoreRecord(packedRecord: PackedRecord, reader: BytesReader): RecordV
 }
 
 interface PackedHeld {
+  readonly kind?: string;
+  readonly revision: number;
   readonly record?: PackedRecord;
 }
 
 function restoreHeld<T extends PackedHeld>(held: T, reader: BytesReader): T {
-  if (held.record === undefined) return held;
+  // Older releases do not mark omitted records.
+  if (held.record === undefined) return { ...held, ...heldWithoutRecord(held.revision) };
   return { ...held, record: restoreRecord(held.record, reader) };
 }
 
@@ -237,8 +246,10 @@ export function decodeWriteAnswer(bytes: Uint8Array): WriteAnswer | Failure {
   if (result?.kind === "txn") {
     const results = asObjects<PackedHeld & { previous?: PackedHeld }>(result.results);
     result.results = results.map((one) =>
-      one.previous == null
+      one.kind === "get"
         ? restoreHeld(one, reader)
+        : one.previous == null
+        ? one
         : { ...one, previous: restoreHeld(one.previous, reader) }
     );
   }

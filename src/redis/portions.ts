@@ -140,7 +140,7 @@ export function deliver({ owners, places }: Portion, outcome: Delivered): number
       owner.results[places[i]] = result;
       owner.isBegun = true;
       owner.timeMs = outcome.timeMs;
-      if (result.kind !== "get" || result.record === undefined) return;
+      if (result.kind !== "get" || result.omitted || result.record === undefined) return;
       const sizeBytes = storedLength(result.record.value);
       readBytes += sizeBytes;
       owner.readBytes += sizeBytes;

@@ -15,6 +15,7 @@ export {
 export { tableFullText } from "./dedupe.ts";
 export { txnLimits } from "./commands/limits.ts";
 export { attemptText } from "./spread/transactions.ts";
+export { heldWithoutRecord, recordRead } from "./commands/kept.ts";
 export { mayGrow, maySpan, touchedBy } from "./commands/operations.ts";
 export { UNSIGNED_64_TYPE } from "./commands/numbers.ts";
 export { STAMP_LENGTH } from "./commands/operations/records.ts";

@@ -300,7 +300,9 @@ function compared<T>(left: T, operator: string, right: T): boolean {
 function revisionsOnly(result: CommandResult): CommandResult {
   if (result.kind !== "txn") return result;
   const results = result.results.map((one) =>
-    one.kind === "get" ? { kind: one.kind, revision: one.revision } : one
+    one.kind === "get" && one.revision > 0
+      ? { kind: one.kind, revision: one.revision, omitted: true as const }
+      : one
   );
   return { ...result, results };
 }

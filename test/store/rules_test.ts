@@ -259,7 +259,7 @@ Deno.test("17: a replayed transaction returns revisions, not values", () => {
   driver.apply(command, 0, bareKey("k"));
   const again = driver.apply(command, 0, bareKey("k"));
   assertEquals(again.result.kind === "txn" && again.result.results, [
-    { kind: "get", revision: 1 },
+    { kind: "get", revision: 1, omitted: true },
     { kind: "delete", deleted: true, revision: 2 },
   ]);
 });

@@ -191,6 +191,7 @@ Deno.test("the time of a locked key does not end", () => {
   assertEquals(one.lastEvents(), ["expire b"]);
   const { result } = one.apply(settle(1));
   assert(result.kind === "txn" && result.succeeded && result.results[0].kind === "get");
+  assert(!result.results[0].omitted);
   assertEquals(result.results[0].record?.value, "v");
   one.apply({ kind: "expire", limit: 10 });
   assertEquals(one.lastEvents(), ["expire a"]);

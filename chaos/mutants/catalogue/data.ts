@@ -19,8 +19,8 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     breaks: "a replay answers what the first attempt did",
     seenIn: "tables of outcomes that keep no values, and answer null instead",
     file: "src/store/commands/kept.ts",
-    target: "const held: Held = { revision: record.revision };",
-    replacement: "const held: Held = { revision: 0 };",
+    target: "const held = heldWithoutRecord(record.revision);",
+    replacement: "const held = heldWithoutRecord(0);",
   },
   {
     name: "expiry-by-local-clock",

@@ -46,7 +46,8 @@ function verdictOf(
   if (counted.kind === "number") {
     return { allowed: true, remaining: limit - Number(counted.value), retryAfterMs: 0 };
   }
-  const record = look.kind === "get" ? look.record : undefined;
+  // If a replay omits the counter, the verdict assumes a full window.
+  const record = look.kind === "get" && !look.omitted ? look.record : undefined;
   const count = record === undefined ? limit : Number(plainValue(wholeValue(record.value)));
   return {
     allowed: false,

@@ -5,10 +5,16 @@ import type { Key, PartitionTimeMs, RecordView, TxnOperationResult } from "../..
 import type { Reply } from "../protocol/reply.ts";
 import type { KeptStructures } from "../structures/kept_structures.ts";
 import { heldIn, sizeBytesIn, type Structures, textIn } from "../structures/structures.ts";
-import type { Edit, Work } from "./command.ts";
+import { CommandError, type Edit, type Work } from "./command.ts";
 
+const VALUE_LOST = "UNKNOWN The value that this command read was lost in a failover; " +
+  "the commands around it were carried out";
+
+/** Returns the record that a `get` read. Throws CommandError if a replay omitted it for good. */
 export function recordOf(result: TxnOperationResult): RecordView | undefined {
-  return result.kind === "get" ? result.record : undefined;
+  if (result.kind !== "get") return undefined;
+  if (result.omitted) throw new CommandError(VALUE_LOST);
+  return result.record;
 }
 
 export function readOne(

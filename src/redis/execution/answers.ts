@@ -51,6 +51,22 @@ export function isRead(operation: TxnOperation): boolean {
   return operation.kind === "get";
 }
 
+/** Whether an operation that was carried out has changed its key. */
+export function hasEffect(result: TxnOperationResult): boolean {
+  switch (result.kind) {
+    case "get":
+    case "failed":
+    case "skipped":
+      return false;
+    case "delete":
+      return result.deleted;
+    case "touch":
+      return result.touched;
+    default:
+      return true;
+  }
+}
+
 /** Bytes that an operation brings into the log. */
 export function sizeBytesOf(operation: TxnOperation): number {
   if ("value" in operation) return commandValueLength(operation.value);

@@ -39,7 +39,7 @@ import {
   type Work,
 } from "../commands/command.ts";
 import { TOO_LONG_HERE, WRONG_TYPE } from "../errors.ts";
-import { sizeBytesOf } from "./answers.ts";
+import { hasEffect, sizeBytesOf } from "./answers.ts";
 import { NetChanges } from "./net_changes.ts";
 import { DeferredString, ErrorReply, type Reply } from "../protocol/reply.ts";
 import { replying, replyOf } from "../replies.ts";
@@ -95,22 +95,6 @@ interface Opened {
   isChanged: boolean;
   /** `none`: it takes the place of whatever the key held. */
   readonly expiry: "keep" | "none";
-}
-
-/** Whether an operation that was carried out has changed its key. */
-function hasEffect(result: TxnOperationResult): boolean {
-  switch (result.kind) {
-    case "get":
-    case "failed":
-    case "skipped":
-      return false;
-    case "delete":
-      return result.deleted;
-    case "touch":
-      return result.touched;
-    default:
-      return true;
-  }
 }
 
 export interface DryRunLimits {

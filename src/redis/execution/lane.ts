@@ -28,6 +28,7 @@ import {
   sizeBytesOf,
   touches,
 } from "./answers.ts";
+import { restoreOmitted } from "./omitted_records.ts";
 
 interface Submission {
   /** Monotonic time after which the answer is no longer awaited. */
@@ -177,10 +178,12 @@ export class Lane {
     if (!outcome.ok) {
       return this.#refuse(group, outcome, (rest, leftMs) => this.#write(rest, leftMs));
     }
+    const results = outcome.results.some((result) => result.kind === "get" && result.omitted)
+      ? await restoreOmitted(this.#options, this.#partition, command.then, outcome)
+      : outcome.results;
     let at = 0;
     for (const { operations, settle } of group) {
-      const results = outcome.results.slice(at, at += operations.length);
-      settle({ ...outcome, results });
+      settle({ ...outcome, results: results.slice(at, at += operations.length) });
     }
   }
 

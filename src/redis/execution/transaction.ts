@@ -7,7 +7,7 @@ import { Level } from "../../base/levels.ts";
 import { slotOf } from "../../base/slot.ts";
 import { READ_RECORDS_MAX, TXN_OPERATIONS_MAX } from "../../base/limits.ts";
 import { type WatchPosition, WHOLE_REVISION } from "../../store/mod.ts";
-import type { Key, TxnCompare } from "../../store/types.ts";
+import type { Key, TxnCompare, TxnOperation } from "../../store/types.ts";
 import type { Queued, Sight } from "../client.ts";
 import {
   type Call,
@@ -135,6 +135,7 @@ function workOf(steps: readonly Step[], watched: Watched): Work | undefined {
   }
   const operations = works.flatMap((work) => work?.operations ?? []);
   const onlyReads = operations.every(isRead);
+  if (!onlyReads && discardsWhatItReads(operations)) return undefined;
   // Without anything to commit, one look at everything: at the watched keys, too.
   const looks = onlyReads ? [...watched.keys()].map((key) => ({ kind: "get", key }) as const) : [];
   const count = operations.length + looks.length;
@@ -146,7 +147,9 @@ function workOf(steps: readonly Step[], watched: Watched): Work | undefined {
     takesFailures: true,
     reply: (results, timeMs) => {
       const seen = results.slice(operations.length);
-      if (seen.some((one, i) => (recordOf(one)?.revision ?? 0) !== revisions[i])) return NO_LIST;
+      if (seen.some((one, i) => one.kind === "get" && one.revision !== revisions[i])) {
+        return NO_LIST;
+      }
       let at = 0;
       const committed = new CommittedReplies(steps.length);
       steps.forEach((step, i) => {
@@ -161,6 +164,18 @@ function workOf(steps: readonly Step[], watched: Watched): Work | undefined {
       return committed.replies;
     },
   };
+}
+
+/**
+ * Whether a key is read and then replaced or deleted. After a failover, such a value may be neither
+ * in the replayed result nor in the store, so it is read before the commit, as GETDEL reads it.
+ */
+function discardsWhatItReads(operations: readonly TxnOperation[]): boolean {
+  const read = new Set<Key>();
+  return operations.some((operation) => {
+    if (operation.kind === "get") read.add(operation.key);
+    return (operation.kind === "put" || operation.kind === "delete") && read.has(operation.key);
+  });
 }
 
 function revisionsOf(watched: Watched): ReadonlyMap<Key, Revision> {

@@ -1,6 +1,8 @@
-// What is remembered of a write's result for a replay. What was computed is kept whole; records that were read or
-// replaced only as far as the entry allows, and a replay that lacks one says so (`Held` in types.ts).
+// Trims a write's result for the idempotency table. Computed results are kept whole. Records that
+// were read or replaced are kept up to the entry's limit, and the rest are marked as omitted.
 
+import { assert } from "../../base/assert.ts";
+import type { Revision } from "../../base/ids.ts";
 import type { Command, CommandResult, Held, RecordView, TxnOperationResult } from "../types.ts";
 import { storedLength } from "../value.ts";
 
@@ -11,10 +13,24 @@ function sizeOf({ key, contentType, value }: RecordView): number {
   return RECORD_OVERHEAD_BYTES + key.length + contentType.length + storedLength(value);
 }
 
-/** The record in one operation's result, if there is one. */
+/** Returns the record that a result carries, if any. */
 function recordIn(result: TxnOperationResult): RecordView | undefined {
-  if (result.kind === "get") return result.record;
-  return "previous" in result ? result.previous?.record : undefined;
+  const held = result.kind === "get" ? result : "previous" in result ? result.previous : undefined;
+  return held?.omitted ? undefined : held?.record;
+}
+
+/**
+ * Decodes a stored or transmitted result that has a revision but no record. Only an absent key has
+ * revision 0, so the formats need no marker for omission.
+ */
+export function heldWithoutRecord(revision: Revision): Held {
+  return revision === 0 ? { revision } : { revision, omitted: true };
+}
+
+/** Returns the record that a `get` read, in a transaction without an idempotency key. */
+export function recordRead(result: TxnOperationResult): RecordView | undefined {
+  assert(result.kind === "get" && !result.omitted, "only a replay omits records");
+  return result.record;
 }
 
 /** Bytes of keys and records that the results hold. */
@@ -40,7 +56,7 @@ export function keptResult(command: Command, result: CommandResult): CommandResu
       leftBytes -= sizeBytes;
       return one;
     }
-    const held: Held = { revision: record.revision };
+    const held = heldWithoutRecord(record.revision);
     return one.kind === "get" ? { kind: "get", ...held } : { ...one, previous: held } as typeof one;
   });
   return { ...result, results };

@@ -20,6 +20,7 @@ import {
 } from "../entries/forms.ts";
 import type { Held, OperationError, TxnOperationResult } from "../types.ts";
 import { readStoredValue, writeStoredValue } from "../value.ts";
+import { heldWithoutRecord } from "./kept.ts";
 
 const ERRORS: readonly OperationError[] = [
   "not-a-number",
@@ -108,8 +109,9 @@ function readFlags(reader: BytesReader, known: number): number {
   return flags;
 }
 
-function writeHeld(writer: BytesWriter, { revision, record }: Held): void {
-  writer.f64(revision).u8(record === undefined ? 0 : 1);
+function writeHeld(writer: BytesWriter, held: Held): void {
+  const record = held.omitted ? undefined : held.record;
+  writer.f64(held.revision).u8(record === undefined ? 0 : 1);
   if (record === undefined) return;
   const { key, contentType, createRevision, expiresAtMs, value } = record;
   writer.u16(key.length).latin1(key).u8(contentType.length).latin1(contentType);
@@ -119,7 +121,7 @@ function writeHeld(writer: BytesWriter, { revision, record }: Held): void {
 
 function readHeld(reader: BytesReader): Held {
   const revision = reader.integer();
-  if (!reader.boolean()) return { revision };
+  if (!reader.boolean()) return heldWithoutRecord(revision);
   const key = reader.latin1(reader.u16());
   const contentType = reader.latin1(reader.u8());
   const createRevision = reader.integer();

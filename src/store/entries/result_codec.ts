@@ -4,6 +4,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { BytesReader, BytesWriter } from "../../base/codec.ts";
+import { heldWithoutRecord } from "../commands/kept.ts";
 import { ERROR, RESULT } from "../commands/result_codec.ts";
 import type { CommandResult, TxnOperationResult } from "../types.ts";
 import {
@@ -24,7 +25,10 @@ const RESULTS_MAX = 255;
 
 /** What the first release knew of a transaction's results. */
 const FIRST = {
-  get: members({ kind: constant("get"), revision: INTEGER }),
+  get: {
+    write: (writer, { revision }) => INTEGER.write(writer, revision),
+    read: (reader) => ({ kind: "get", ...heldWithoutRecord(INTEGER.read(reader)) }),
+  } satisfies Form<Extract<TxnOperationResult, { kind: "get" }>>,
   put: members({ kind: constant("put"), created: BOOLEAN, revision: INTEGER }),
   delete: members({ kind: constant("delete"), deleted: BOOLEAN, revision: INTEGER }),
   deleteRange: members({ kind: constant("deleteRange"), deletedCount: U32 }),
@@ -68,7 +72,7 @@ function isExtended(results: readonly TxnOperationResult[]): boolean {
   return results.length > RESULTS_MAX ||
     results.some((one) =>
       !(one.kind in FIRST) || "previous" in one || "key" in one ||
-      one.kind === "get" && one.record !== undefined
+      one.kind === "get" && !one.omitted && one.record !== undefined
     );
 }
 

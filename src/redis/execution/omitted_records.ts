@@ -1,0 +1,106 @@
+// Restores the records that a replayed transaction result omits. After a failover, a write is resent
+// under its session and answered from the idempotency table, which keeps few or none of the records
+// that it read. Each record is looked up by its revision: first in the current state, then in the
+// watch history. A record that neither has stays omitted, and only the command that read it fails.
+
+import type { PartitionId, Revision } from "../../base/ids.ts";
+import { type WatchPosition, WHOLE_REVISION } from "../../store/mod.ts";
+import type { Key, RecordView, TxnOperation, TxnOperationResult } from "../../store/types.ts";
+import { type Done, hasEffect, type KeyspaceOptions, persist } from "./answers.ts";
+
+/** The pause while the replica that serves the history has not applied a revision yet. */
+const CATCH_UP_PAUSE_MS = 10;
+
+interface OmittedRead {
+  /** The index of the operation in its transaction. */
+  readonly place: number;
+  readonly key: Key;
+  readonly revision: Revision;
+  /** Which of the key's writes at `revision` was read, from 0; -1 for the last. */
+  readonly version: number;
+}
+
+/** Returns the results of `operations` with as many records restored as can be found in time. */
+export async function restoreOmitted(
+  options: KeyspaceOptions,
+  partition: PartitionId,
+  operations: readonly TxnOperation[],
+  done: Done,
+): Promise<readonly TxnOperationResult[]> {
+  const { service, clock, timeoutMs } = options;
+  const deadlineMs = clock.monotonicMs() + timeoutMs;
+  const reads = omittedReads(operations, done);
+  const keys = [...new Set(reads.map(({ key }) => key))];
+  // The write is applied, so a client of the cluster port cannot be redirected any more.
+  const now = await persist(
+    { ...options, forward: "forward" },
+    timeoutMs,
+    (request) => service.readMany(partition, { keys, ranges: [] }, request),
+  );
+  const current = new Map(keys.map((key, i) => [key, now.ok ? now.records[i] : undefined]));
+  const histories = new Map<string, readonly RecordView[]>();
+  const results = [...done.results];
+  for (const { place, key, revision, version } of reads) {
+    let record = current.get(key);
+    if (record?.revision !== revision || version !== -1) {
+      const name = `${revision} ${key}`;
+      const versions = histories.get(name) ??
+        await versionsAt(options, partition, key, revision, deadlineMs);
+      histories.set(name, versions);
+      record = versions.at(version);
+    }
+    if (record !== undefined) results[place] = { kind: "get", revision, record };
+  }
+  return results;
+}
+
+function omittedReads(
+  operations: readonly TxnOperation[],
+  { results, appliedIndex }: Done,
+): OmittedRead[] {
+  const own: number = appliedIndex; // a revision is the log index of the change
+  const writeCounts = new Map<Key, number>();
+  const reads: OmittedRead[] = [];
+  results.forEach((result, place) => {
+    const operation = operations[place];
+    if (!("key" in operation && "revision" in result)) return;
+    const { key } = operation;
+    const { revision } = result;
+    const writeCount = writeCounts.get(key) ?? 0;
+    if (result.kind === "get" && result.omitted) {
+      reads.push({ place, key, revision, version: revision === own ? writeCount - 1 : -1 });
+    } else if (revision === own && result.kind !== "delete" && hasEffect(result)) {
+      writeCounts.set(key, writeCount + 1);
+    }
+  });
+  return reads.map((read) =>
+    read.version + 1 === writeCounts.get(read.key) ? { ...read, version: -1 } : read
+  );
+}
+
+/** Returns every record that one revision wrote under `key`, in order; none if that is unknown. */
+async function versionsAt(
+  { service, clock }: KeyspaceOptions,
+  partition: PartitionId,
+  key: Key,
+  revision: Revision,
+  deadlineMs: number,
+): Promise<RecordView[]> {
+  const versions: RecordView[] = [];
+  let position: WatchPosition = { revision: revision - 1, subIndex: WHOLE_REVISION };
+  while (clock.monotonicMs() < deadlineMs) {
+    const answer = await service.events(partition, position, { kind: "key", key }, false).result;
+    if (!answer.ok) break;
+    for (const event of answer.events) {
+      if (event.kind !== "put" || event.revision !== revision) continue;
+      const { value = "", contentType = "", createRevision = 0, expiresAtMs } = event;
+      versions.push({ key, value, contentType, revision, createRevision, expiresAtMs });
+    }
+    const next = answer.position;
+    if (next.revision > revision) return versions;
+    if (next.revision === revision && next.subIndex === WHOLE_REVISION) return versions;
+    if (next.revision === revision && next.subIndex !== position.subIndex) position = next;
+    else await new Promise<void>((resolve) => clock.setTimer(CATCH_UP_PAUSE_MS, resolve));
+  }
+  return [];
+}

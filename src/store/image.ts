@@ -23,6 +23,7 @@
 //   11 clearing   id | next key | end | deleted | forgotten from, ms (0: not done)
 // From feature level `Transactions` on these follow, and the end counts them, too: 12 x f64.
 //   12 prepared   feature level u8 | u32 length, its log entry
+//                 | veto (spread/veto.ts), if the entry is of level `BindingVotes` or later
 //   13 committed  attempt | partitions (transactions_codec.ts) | time, ms
 //   14 promise    attempt
 // From feature level `LongValues` on also, and counted by the end:
@@ -44,8 +45,9 @@ import type { RecordPage } from "./records/record_page.ts";
 import { type EncodedPut, Records } from "./records/records.ts";
 import { readResult, writeResult } from "./entries/result_codec.ts";
 import type { Store, StoreState, TimeSteps } from "./store.ts";
-import { readPrepared, Transactions } from "./spread/transactions.ts";
+import { isBinding, readPrepared, Transactions } from "./spread/transactions.ts";
 import { ATTEMPT, PARTICIPANTS } from "./spread/transactions_codec.ts";
+import { readVeto, writeVeto } from "./spread/veto.ts";
 import { encodedLengthAt, hashedLengthAt } from "./value.ts";
 
 /** Chunks end after the item that reaches this size. */
@@ -203,9 +205,11 @@ function* writeItems(
     yield void writer.f64(deletedCount).f64(forgottenMs);
   }
   const { transactions } = state;
-  for (const { entry, level } of transactions.prepared()) {
+  for (const { entry, level, veto } of transactions.prepared()) {
     begin(Item.Prepared);
-    yield void writer.u8(level).u32(entry.length).raw(entry);
+    writer.u8(level).u32(entry.length).raw(entry);
+    if (isBinding(entry)) writeVeto(writer, veto);
+    yield;
   }
   for (const { attempt, participants, timeMs } of transactions.committed()) {
     begin(Item.Committed);
@@ -385,7 +389,8 @@ export class ImageLoader {
         const level = reader.u8();
         // Copied: a chunk is the caller's again afterwards.
         const prepared = readPrepared(reader.raw(reader.u32()).slice(), level);
-        if (this.#transactions.prepare(prepared)) return;
+        const veto = isBinding(prepared.entry) ? readVeto(reader) : undefined;
+        if (this.#transactions.prepare({ ...prepared, veto })) return;
         throw new CodecError("Cannot load state: two transactions have locked a key");
       }
       case Item.Committed: {

@@ -5,7 +5,7 @@ import { Level } from "../../src/base/levels.ts";
 import { busy } from "../../src/node/failure.ts";
 import { Ballot } from "../../src/node/hosting/ballot.ts";
 import { LockGate } from "../../src/node/hosting/lock_gate.ts";
-import { decodeEnvelope, encodeEnvelope } from "../../src/store/mod.ts";
+import { encodeEnvelope, stampEnvelope } from "../../src/store/mod.ts";
 import { Scheduler } from "../sim/clock.ts";
 import { Driver, put } from "../store/support.ts";
 
@@ -24,7 +24,8 @@ function rig() {
     standstill,
     refusal: () => undefined,
     propose: (envelope, _, settle) => {
-      const result = driver.apply(decodeEnvelope(envelope).command, scheduler.nowMs);
+      stampEnvelope(envelope, scheduler.nowMs);
+      const result = driver.store.apply(++driver.index, envelope, driver.term);
       settle({ kind: "applied", index: 1, result });
     },
     answerOf: (applied) =>
@@ -50,7 +51,20 @@ function rig() {
   };
   const settle = (name) =>
     driver.apply({ kind: "settle", attempt: attemptOf(name), commits: true }, scheduler.nowMs);
-  return { scheduler, standstill, vote, settle, told };
+  /** Votes on a prepare as a coordinator of an earlier release encodes it. */
+  const voteOnAbsence = (name, key, then) => {
+    const compares = [{ target: "absentSince", key, revision: 0 }];
+    const txn = { kind: "txn", compares, then, else: [] };
+    const command = { kind: "prepare", attempt: attemptOf(name), participants: [1, 2], txn };
+    const envelope = encodeEnvelope({ timeMs: 0, command });
+    envelope[0] = Level.Absences;
+    let told;
+    ballot.vote(envelope, scheduler.nowMs, (answer) => {
+      told = answer.ok ? answer.applied.result : answer.code;
+    });
+    return told;
+  };
+  return { scheduler, standstill, driver, vote, voteOnAbsence, settle, told };
 }
 
 Deno.test("the older one waits until the younger one has settled", async () => {
@@ -97,4 +111,15 @@ Deno.test("no vote is given at a standstill", () => {
   standstill.isOn = true;
   vote("old", 1000, "x");
   assertEquals(told, ["old: busy "]);
+});
+
+Deno.test("a leader makes the prepare of an earlier release independent of the watch history", () => {
+  const { driver, voteOnAbsence, settle } = rig();
+  assertEquals(voteOnAbsence("first", "watched", [put("x", "new")]), { kind: "prepared" });
+  driver.put("other");
+  driver.apply({ kind: "trimHistory", sizeBytes: 0, limit: 1000 });
+  assertEquals(voteOnAbsence("retry", "watched", []), "busy");
+  settle("first");
+  assertEquals(driver.store.get("x")?.value, "new");
+  assertEquals(voteOnAbsence("later", "watched", []).succeeded, false);
 });

@@ -3,6 +3,7 @@
 import type { Mutant } from "../types.ts";
 
 const VOTES = "deno test -A test/store/transactions_test.ts";
+const BINDING = "deno test -A test/store/binding_votes_test.ts";
 const BALLOT = "deno test -A test/node/ballot_test.ts";
 const COORDINATOR = "deno test -A test/node/coordinator_test.ts";
 const LOOKS = "deno test -A test/node/two_looks_test.ts";
@@ -87,6 +88,47 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
     replacement: "    this.#timeMs = Math.max(timeMs, now.timeMs);\n    this.#level = level;",
   },
   {
+    name: "commit-compares-again",
+    breaks: "a transaction is done whole or not at all",
+    seenIn: "a watch history that is shortened between a vote and its commit",
+    recipe: BINDING,
+    file: "src/store/store.ts",
+    target: "binds ? { ...txn, compares: [] } : txn",
+    replacement: "txn",
+  },
+  {
+    name: "history-compared-in-old-prepare",
+    breaks: "a transaction is done whole or not at all",
+    recipe: BALLOT,
+    file: "src/node/hosting/ballot.ts",
+    target: "if (unprotected.length === 0) return",
+    replacement: "if (unprotected.length >= 0) return",
+  },
+  {
+    name: "retry-fails-beside-its-first-attempt",
+    breaks: "a client that was told of a failed comparison is not proved wrong later",
+    recipe: BINDING,
+    file: "src/store/store.ts",
+    target: "if (shared.length > 0) return",
+    replacement: "if (shared.length < 0) return",
+  },
+  {
+    name: "own-veto-ignored",
+    breaks: "a transaction is done whole or not at all",
+    recipe: COORDINATOR,
+    file: "src/node/routing/finisher.ts",
+    target: "const commits = decided ?? await",
+    replacement: "const commits = decided || await",
+  },
+  {
+    name: "veto-taken-for-a-yes",
+    breaks: "a transaction is done whole or not at all",
+    recipe: COORDINATOR,
+    file: "src/store/spread/transactions.ts",
+    target: 'prepared.veto === undefined ? "prepared" : "never"',
+    replacement: '"prepared"',
+  },
+  {
     name: "silence-taken-for-a-refusal",
     breaks: "a transaction is done whole or not at all",
     recipe: COORDINATOR,
@@ -154,7 +196,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
     name: "whole-allowance-for-each-part",
     breaks: "a transaction's work and answer are bounded",
     recipe: COORDINATOR,
-    file: "src/node/routing/coordinator.ts",
+    file: "src/node/routing/txn_parts.ts",
     target: "Math.ceil(share * whole.workSizeBytesMax)",
     replacement: "whole.workSizeBytesMax",
   },

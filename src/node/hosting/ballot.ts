@@ -4,7 +4,16 @@
 
 import type { Clock } from "../../platform/ports.ts";
 import type { ProposalOutcome } from "../../replica/proposals.ts";
-import { type Applied, decodeEnvelope, type Key, type Store, touchedBy } from "../../store/mod.ts";
+import {
+  type Applied,
+  decodeEnvelope,
+  encodeEnvelope,
+  type Key,
+  type Store,
+  touchedBy,
+} from "../../store/mod.ts";
+import { readsHistory, withoutHistory } from "../../store/spread/legacy_prepare.ts";
+import { isBinding } from "../../store/spread/transactions.ts";
 import type { PrepareCommand } from "../../store/types.ts";
 import { busy, failure, proposalFailure } from "../failure.ts";
 import type { Failure, WriteAnswer } from "../service.ts";
@@ -13,7 +22,7 @@ import type { Standstill } from "./standstill.ts";
 
 export interface BallotParts {
   readonly clock: Pick<Clock, "monotonicMs" | "setTimer">;
-  readonly store: Pick<Store, "transactions">;
+  readonly store: Pick<Store, "transactions" | "holds">;
   readonly gate: LockGate;
   readonly standstill: Pick<Standstill, "isOn">;
   /** Why the entry may not enter the log now. Does not look at locked keys. */
@@ -92,11 +101,12 @@ export class Ballot {
     const awaited = keys.filter((key) => (this.#waiting.get(key) ?? Infinity) < bornMs);
     const locked = awaited.length > 0 ? busy(awaited) : gate.refusal([command]);
     if (locked !== undefined) return this.#waitOrLeave(vote, locked);
+    const entry = this.#entryFor(vote);
+    if ("ok" in entry) return this.#waitOrLeave(vote, entry);
     const leave = gate.enter(command);
     this.#forgetHolders();
     for (const key of keys) this.#holders.set(key, bornMs);
-    // A proposal keeps the bytes, and it may have to be repeated.
-    this.#parts.propose(envelope.slice(), deadlineMs, (outcome) => {
+    this.#parts.propose(entry, deadlineMs, (outcome) => {
       leave(outcome.kind !== "unknown");
       if (outcome.kind !== "applied" || outcome.result === undefined) {
         return settle(proposalFailure(outcome));
@@ -105,6 +115,24 @@ export class Ballot {
       if (!answer.ok && answer.code === "busy") this.#waitOrLeave(vote, answer);
       else settle(answer);
     });
+  }
+
+  /**
+   * Returns the bytes to propose. They are a copy, because a proposal keeps them and the vote may
+   * be repeated. A coordinator of an earlier release may have sent comparisons that no lock
+   * protects; these are evaluated here (legacy_prepare.ts).
+   */
+  #entryFor({ envelope, command }: Vote): Uint8Array | Failure {
+    const { gate, store } = this.#parts;
+    const unprotected = isBinding(envelope) ? [] : command.txn.compares.filter(readsHistory);
+    if (unprotected.length === 0) return envelope.slice();
+    const failed = unprotected.filter((compare) => !store.holds(compare));
+    // Any lock on these keys may belong to an earlier attempt of the request, which may commit.
+    const locked = gate.refusal(failed.map(({ key }) => ({ kind: "delete", key })));
+    if (locked !== undefined) return locked;
+    const compares = withoutHistory(command.txn.compares, failed.length === 0);
+    const txn = { ...command.txn, compares };
+    return encodeEnvelope({ ...decodeEnvelope(envelope), command: { ...command, txn } });
   }
 
   /** Asks again in a moment if all that hold or want the locked keys are younger. */

@@ -11,6 +11,7 @@ import type {
   RecordView,
   TxnLimits,
   TxnOperationResult,
+  TxnUsage,
 } from "../types.ts";
 import { storedLength, type StoredValue } from "../value.ts";
 import type { Overlay } from "./overlay.ts";
@@ -39,6 +40,11 @@ export class Work {
   constructor(overlay: Overlay, limits: TxnLimits) {
     this.overlay = overlay;
     this.limits = limits;
+  }
+
+  /** The bytes counted so far, including those that exceeded a limit. */
+  get usage(): TxnUsage {
+    return { workSizeBytes: this.#workBytes, answerSizeBytes: this.#answerBytes };
   }
 
   /** Counts bytes that are read or written to compute something; false if there are too many. */

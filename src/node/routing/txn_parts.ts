@@ -1,0 +1,78 @@
+// Splits a cross-partition transaction into one part per partition, and divides its size limits
+// among the parts (RULES 63). Pure.
+
+import { assert } from "../../base/assert.ts";
+import type { PartitionId } from "../../base/ids.ts";
+import type {
+  Key,
+  TxnCommand,
+  TxnCompare,
+  TxnLimits,
+  TxnOperation,
+  TxnUsage,
+} from "../../store/types.ts";
+
+/** The comparisons and operations of a transaction that concern one partition. */
+export interface Part {
+  readonly partition: PartitionId;
+  readonly compares: TxnCompare[];
+  readonly then: TxnOperation[];
+  /** The index of each operation in the whole transaction. */
+  readonly places: number[];
+}
+
+/** Returns the parts in the order of their partitions. */
+export function splitIntoParts(
+  command: TxnCommand,
+  partitionOf: (key: Key) => PartitionId,
+): Part[] {
+  const parts = new Map<PartitionId, Part>();
+  const partOf = (key: Key): Part => {
+    const partition = partitionOf(key);
+    const part = parts.get(partition) ?? { partition, compares: [], then: [], places: [] };
+    parts.set(partition, part);
+    return part;
+  };
+  for (const compare of command.compares) partOf(compare.key).compares.push(compare);
+  for (const [place, operation] of command.then.entries()) {
+    assert("key" in operation, "an operation that may span partitions names its key");
+    const part = partOf(operation.key);
+    part.then.push(operation);
+    part.places.push(place);
+  }
+  return [...parts.values()].sort((a, b) => a.partition - b.partition);
+}
+
+/**
+ * Divides the limits by the number of comparisons and operations. This is used below feature level
+ * `BindingVotes`, where a vote does not report what its part needs.
+ */
+export function divideLimits(parts: readonly Part[], whole: TxnLimits): TxnLimits[] {
+  const counts = parts.map(({ compares, then }) => compares.length + then.length);
+  const total = counts.reduce((sum, count) => sum + count, 0);
+  return counts.map((count) => count / total).map((share) => ({
+    ...whole,
+    workSizeBytesMax: Math.ceil(share * whole.workSizeBytesMax),
+    answerSizeBytesMax: Math.ceil(share * whole.answerSizeBytesMax),
+    keptSizeBytesMax: Math.ceil(share * whole.keptSizeBytesMax),
+  }));
+}
+
+export const NO_USAGE: TxnUsage = { workSizeBytes: 0, answerSizeBytes: 0 };
+
+/**
+ * Allows each part what it is known to need, plus an equal share of the rest. Returns undefined if
+ * the parts together need more than the limits.
+ */
+export function allot(needs: readonly TxnUsage[], whole: TxnLimits): TxnUsage[] | undefined {
+  const spare = (name: keyof TxnUsage) => {
+    const neededBytes = needs.reduce((sum, need) => sum + need[name], 0);
+    return Math.floor((whole[`${name}Max`] - neededBytes) / needs.length);
+  };
+  const [work, answer] = [spare("workSizeBytes"), spare("answerSizeBytes")];
+  if (work < 0 || answer < 0) return undefined;
+  return needs.map(({ workSizeBytes, answerSizeBytes }) => ({
+    workSizeBytes: workSizeBytes + work,
+    answerSizeBytes: answerSizeBytes + answer,
+  }));
+}

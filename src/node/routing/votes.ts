@@ -1,0 +1,128 @@
+// Interprets the responses to the prepares of a two-phase commit, and combines the results of the
+// parts into the result of the whole transaction. Pure.
+
+import { assert } from "../../base/assert.ts";
+import type { LogIndex, PartitionId } from "../../base/ids.ts";
+import { isVeto } from "../../store/spread/veto.ts";
+import type { CommandResult, TxnOperationResult, TxnUsage, Veto } from "../../store/types.ts";
+import { failure } from "../failure.ts";
+import type { Failure, SpreadAnswer, WriteAnswer } from "../service.ts";
+import { NO_USAGE, type Part } from "./txn_parts.ts";
+
+/** A partition's response to its part. */
+export type Vote =
+  | { readonly kind: "yes"; readonly usage: TxnUsage }
+  /** An earlier attempt of the request committed, and this partition has applied it. */
+  | { readonly kind: "done"; readonly answer: WriteAnswer }
+  /** The result of the request whatever the other votes are, such as a false comparison. */
+  | { readonly kind: "final"; readonly answer: WriteAnswer }
+  /** The part cannot commit for a reason that counts only if no comparison is false. */
+  | { readonly kind: "refused"; readonly answer: WriteAnswer | Failure }
+  | VetoVote
+  /** The part is not prepared, but another attempt may succeed. */
+  | { readonly kind: "busy"; readonly failure: Failure }
+  | { readonly kind: "unknown"; readonly failure: Failure };
+
+/** The part's comparisons hold, but its operations fail or exceed a limit. */
+export interface VetoVote {
+  readonly kind: "veto";
+  readonly veto: Veto;
+  readonly answer: WriteAnswer;
+  /**
+   * The bytes that the part needs, if it holds locks. Absent if the partition has recorded the veto
+   * as the outcome of the request instead.
+   */
+  readonly usage?: TxnUsage;
+}
+
+export function refused(code: Failure["code"], detail: string): Vote {
+  return { kind: "refused", answer: failure(code, "none", detail) };
+}
+
+const UNPREPARED: Record<Extract<CommandResult, { kind: "unprepared" }>["reason"], Vote> = {
+  void: {
+    kind: "busy",
+    failure: failure("unavailable", "none", "the attempt was given up by a partition"),
+  },
+  full: refused("overloaded", "a partition has too many transactions that are not settled"),
+  leased: refused(
+    "conflict",
+    "keys with a lease can't be part of a transaction over several partitions",
+  ),
+};
+
+export function parseVote(answer: WriteAnswer | Failure): Vote {
+  if (!answer.ok) {
+    if (answer.outcome === "unknown") return { kind: "unknown", failure: answer };
+    // Keys are locked, or the leader has changed.
+    const isTransient = answer.code === "busy" || answer.code === "unavailable";
+    return isTransient ? { kind: "busy", failure: answer } : { kind: "refused", answer };
+  }
+  const { result, replayed } = answer.applied;
+  if (isVeto(result)) return { kind: "veto", veto: result, answer };
+  switch (result.kind) {
+    case "prepared":
+      return { kind: "yes", usage: result.usage ?? NO_USAGE };
+    case "vetoed":
+      return { kind: "veto", veto: result.veto, answer, usage: result.usage };
+    case "unprepared":
+      return UNPREPARED[result.reason];
+    case "txn":
+      return { kind: replayed && result.succeeded ? "done" : "final", answer };
+    case "long-value":
+    case "idempotency-table-full":
+      return { kind: "refused", answer };
+    default:
+      return { kind: "final", answer };
+  }
+}
+
+export function holdsLocks(vote: Vote): boolean {
+  return vote.kind === "yes" || vote.kind === "veto" && vote.usage !== undefined;
+}
+
+/**
+ * Picks the veto to report: one that is recorded already, so that a retry gets the same result, and
+ * otherwise the first operation that fails. `votes` are in the order of `parts`.
+ */
+export function pickVeto(parts: readonly Part[], votes: readonly Vote[]): VetoVote | undefined {
+  const ranked = votes.flatMap((vote, i) => {
+    if (vote.kind !== "veto") return [];
+    const { veto } = vote;
+    const place = veto.kind === "txn-failed" ? parts[i].places[veto.operation] : Number.MAX_VALUE;
+    return [{ vote, pending: Number(holdsLocks(vote)), place }];
+  });
+  return ranked.sort((a, b) => a.pending - b.pending || a.place - b.place)[0]?.vote;
+}
+
+/** Restates the result of a part that did not commit as the result of the whole transaction. */
+export function widenRefusal(
+  parts: readonly Part[],
+  { partition, applied, timeMs = 0 }: WriteAnswer,
+): SpreadAnswer {
+  const { places } = parts.find((part) => part.partition === partition)!;
+  const { appliedIndex, replayed } = applied;
+  let result = applied.result.kind === "vetoed" ? applied.result.veto : applied.result;
+  if (result.kind === "txn-failed") result = { ...result, operation: places[result.operation] };
+  else if (result.kind === "txn") result = { ...result, revision: 0 };
+  return { ok: true, result, replayed, applied: new Map([[partition, appliedIndex]]), timeMs };
+}
+
+/** Merges the results of all committed parts, in the order of the transaction's operations. */
+export function mergeResults(
+  parts: readonly Part[],
+  answers: readonly WriteAnswer[],
+): SpreadAnswer {
+  const results: TxnOperationResult[] = [];
+  const applied = new Map<PartitionId, LogIndex>();
+  for (const [i, { partition, places }] of parts.entries()) {
+    const { result, appliedIndex } = answers[i].applied;
+    assert(result.kind === "txn" && result.succeeded, "a committed part applies");
+    for (const [at, place] of places.entries()) results[place] = result.results[at];
+    applied.set(partition, appliedIndex);
+  }
+  const result = { kind: "txn", succeeded: true, revision: 0, results } as const;
+  const replayed = answers.some((one) => one.applied.replayed);
+  const timeMs = Math.min(...answers.map(({ timeMs = 0 }) => timeMs));
+  return { ok: true, result, replayed, applied, timeMs };
+}

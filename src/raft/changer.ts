@@ -1,6 +1,9 @@
-// From one configuration to the next: simple changes, entering and leaving joint ones, restoring.
-// Works on copies, so that a change that turns out invalid has changed nothing.
-// Source: Raft dissertation §4.1-4.3; learners that replace outgoing voters as in etcd-raft.
+// Raft membership changes: computes the next configuration for a simple change, for entering or
+// leaving joint consensus, and for restoring from a `ConfState`.
+//
+// Changes are made on a copy, so an invalid change leaves the active configuration untouched.
+//
+// Source: Raft dissertation §4.1-4.3. Demotion of outgoing voters to learners follows etcd-raft.
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex, ReplicaId } from "../base/ids.ts";
@@ -15,18 +18,18 @@ import { Progress } from "./progress.ts";
 import { type Config, EMPTY_CONFIG, type Tracker } from "./tracker.ts";
 import type { ConfState } from "./types.ts";
 
-/** A change that the configuration does not allow. */
+/** Thrown when a change is not valid for the current configuration. */
 export class ConfChangeError extends Error {
   override name = "ConfChangeError";
 }
 
-/** A configuration and the progress of each of its replicas, ascending by id. */
+/** A configuration and the progress of each replica in it, sorted by ID. */
 export interface Membership {
   readonly config: Config;
   readonly members: readonly Progress[];
 }
 
-/** A configuration in the making. */
+/** Mutable copy of a membership, used while a change is computed. */
 interface Draft {
   incoming: Set<ReplicaId>;
   outgoing: Set<ReplicaId>;
@@ -42,8 +45,8 @@ export class Changer {
   readonly #lastIndex: LogIndex;
 
   /**
-   * `tracker` only makes in-flight windows here; new members are probed from `lastIndex` (at least
-   * 1) on.
+   * Creates a changer that starts at `from`. `tracker` is used only to create in-flight windows.
+   * New members are probed starting at `lastIndex`, or at 1 if the log is empty.
    */
   constructor(from: Membership, tracker: Tracker, lastIndex: LogIndex) {
     this.#from = from;
@@ -51,14 +54,17 @@ export class Changer {
     this.#lastIndex = lastIndex;
   }
 
-  /** Carries out whatever `change` asks for. Throws {@linkcode ConfChangeError}. */
+  /** Applies `change` as a simple or joint transition. Throws {@linkcode ConfChangeError}. */
   apply(change: ConfChangeV2): Membership {
     if (leavesJoint(change)) return this.leaveJoint();
     const { joint, autoLeave } = entersJoint(change);
     return joint ? this.enterJoint(autoLeave, change.changes) : this.simple(change.changes);
   }
 
-  /** From (1 2 3) to, say, (2 3 4)&&(1 2 3). Throws {@linkcode ConfChangeError}. */
+  /**
+   * Enters a joint configuration, for example from (1 2 3) to (2 3 4)&&(1 2 3). Throws {@linkcode
+   * ConfChangeError}.
+   */
   enterJoint(autoLeave: boolean, changes: readonly ConfChangeSingle[]): Membership {
     const draft = this.#draft();
     if (draft.outgoing.size > 0) throw new ConfChangeError("config is already joint");
@@ -71,7 +77,10 @@ export class Changer {
     return finish(draft);
   }
 
-  /** From (2 3 4)&&(1 2 3) to (2 3 4). Throws {@linkcode ConfChangeError}. */
+  /**
+   * Leaves a joint configuration, for example from (2 3 4)&&(1 2 3) to (2 3 4). Throws {@linkcode
+   * ConfChangeError}.
+   */
   leaveJoint(): Membership {
     const draft = this.#draft();
     if (draft.outgoing.size === 0) throw new ConfChangeError("can't leave a non-joint config");
@@ -88,7 +97,10 @@ export class Changer {
     return finish(draft);
   }
 
-  /** Changes at most one voter, and any learners. Throws {@linkcode ConfChangeError}. */
+  /**
+   * Changes at most one voter and any number of learners without joint consensus. Throws {@linkcode
+   * ConfChangeError}.
+   */
   simple(changes: readonly ConfChangeSingle[]): Membership {
     const draft = this.#draft();
     if (draft.outgoing.size > 0) {
@@ -117,7 +129,7 @@ export class Changer {
 
   #change(draft: Draft, changes: readonly ConfChangeSingle[]): void {
     for (const { type, replicaId } of changes) {
-      // An application vetoes a step by zeroing its id.
+      // The application cancels a change by setting its replica ID to 0.
       if (replicaId === 0) continue;
       switch (type) {
         case ConfChangeType.AddVoter:
@@ -157,7 +169,8 @@ export class Changer {
     if (progress.isLearner) return;
     remove(draft, id);
     draft.members.set(id, progress);
-    // While the outgoing majority still counts it as a voter it can't be a learner too.
+    // Voters and learners are disjoint, so an outgoing voter becomes a learner only when the joint
+    // configuration is left.
     if (draft.outgoing.has(id)) {
       draft.learnersNext.add(id);
     } else {
@@ -170,7 +183,8 @@ export class Changer {
     (isLearner ? draft.learners : draft.incoming).add(id);
     const next = Math.max(this.#lastIndex, 1);
     const progress = new Progress(id, next, isLearner, this.#tracker.newInflights());
-    // A new member counts as heard of: else a quorum check before its first answer might depose the leader.
+    // Treat a new member as active. Otherwise a CheckQuorum that runs before its first response
+    // could make the leader step down.
     progress.recentActive = true;
     draft.members.set(id, progress);
   }
@@ -233,7 +247,10 @@ function finish(draft: Draft): Membership {
   return membership;
 }
 
-/** Holds before and after every change, so a failure here is a bug in this file. */
+/**
+ * Asserts the invariants of `Config`. They hold before and after every change, so a failure is a
+ * bug in this file.
+ */
 function checkInvariants({ config, members }: Membership): void {
   const byId = new Map(members.map((progress) => [progress.id, progress]));
   const lists = [config.incoming, config.outgoing, config.learners, config.learnersNext];

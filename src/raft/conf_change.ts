@@ -1,10 +1,12 @@
-// Membership changes as values and their encoding in a log entry's data.
-// Neither validates a change against a configuration (changer.ts does) nor applies it.
+// Types for Raft membership changes, and their encoding as log entry data. `changer.ts` validates
+// and applies them.
 //
-// Encoding, little-endian:
+// Encoding (little-endian):
+//
 //   V1  offset 0: type u8 | 1: replica id u64 | 9: context, the rest
 //   V2  offset 0: transition u8 | 1: count u16 | 3: count x { type u8, replica id u64 } | context
-//   Empty data is a V2 change without changes: leave the joint configuration.
+//
+// Empty data is a V2 change with no steps, which leaves the joint configuration.
 
 import type { ReplicaId } from "../base/ids.ts";
 import { NO_DATA } from "./types.ts";
@@ -12,7 +14,7 @@ import { NO_DATA } from "./types.ts";
 export enum ConfChangeType {
   AddVoter = 0,
   Remove = 1,
-  /** No effect on the membership; for applications that keep addresses in it. */
+  /** No membership change. Intended for applications that store addresses in the context. */
   Update = 2,
   AddLearner = 3,
 }
@@ -23,40 +25,40 @@ export interface ConfChangeSingle {
   readonly replicaId: ReplicaId;
 }
 
-/** How several changes take effect. */
+/** Whether a change uses joint consensus, and how the joint configuration is left. */
 export enum ConfChangeTransition {
-  /** Simple if at most one change, else joint with automatic leaving. */
+  /** Simple change if there is at most one step. Otherwise the same as `JointImplicit`. */
   Auto = 0,
-  /** Joint; the leader leaves by itself. */
+  /** Joint consensus. The leader leaves the joint configuration automatically. */
   JointImplicit = 1,
-  /** Joint; an empty change has to be proposed to leave. */
+  /** Joint consensus. The application must propose an empty change to leave it. */
   JointExplicit = 2,
 }
 
-/** A membership change of a single step, never joint. */
+/** A single-step membership change, which never uses joint consensus. */
 export interface ConfChange {
   readonly kind: "v1";
   readonly type: ConfChangeType;
   readonly replicaId: ReplicaId;
-  /** The application's own, opaque. */
+  /** Opaque application data. */
   readonly context: Uint8Array;
 }
 
-/** A membership change of any number of steps. */
+/** A membership change with any number of steps. */
 export interface ConfChangeV2 {
   readonly kind: "v2";
   readonly transition: ConfChangeTransition;
   readonly changes: readonly ConfChangeSingle[];
-  /** The application's own, opaque. */
+  /** Opaque application data. */
   readonly context: Uint8Array;
 }
 
 export type AnyConfChange = ConfChange | ConfChangeV2;
 
-/** More steps than this in one change are refused at encoding. */
+/** Maximum number of steps in one change. The encoding stores the count as a u16. */
 export const CONF_CHANGE_STEPS_MAX = 0xffff;
 
-/** The same change in its general form. */
+/** Converts a change to the equivalent `ConfChangeV2`. */
 export function toV2(change: AnyConfChange): ConfChangeV2 {
   if (change.kind === "v2") return change;
   return {
@@ -67,18 +69,24 @@ export function toV2(change: AnyConfChange): ConfChangeV2 {
   };
 }
 
-/** Whether applying the change leaves a joint configuration. */
+/** Returns true if the change leaves a joint configuration. */
 export function leavesJoint(change: ConfChangeV2): boolean {
   return change.transition === ConfChangeTransition.Auto && change.changes.length === 0;
 }
 
-/** Whether applying the change enters a joint configuration; if so, whether it is left by itself. */
+/**
+ * Returns whether the change enters a joint configuration, and whether the leader then leaves that
+ * configuration automatically.
+ */
 export function entersJoint(change: ConfChangeV2): { joint: boolean; autoLeave: boolean } {
   const joint = change.transition !== ConfChangeTransition.Auto || change.changes.length > 1;
   return { joint, autoLeave: joint && change.transition !== ConfChangeTransition.JointExplicit };
 }
 
-/** Encodes a change for an entry of the type that fits its kind. Throws RangeError on bad ids. */
+/**
+ * Encodes a change as the data of a `ConfChange` or `ConfChangeV2` entry, according to its kind.
+ * Throws `RangeError` for an invalid replica ID or too many steps.
+ */
 export function encodeConfChange(change: AnyConfChange): Uint8Array {
   if (change.kind === "v1") {
     const bytes = new Uint8Array(9 + change.context.length);
@@ -105,7 +113,7 @@ export function encodeConfChange(change: AnyConfChange): Uint8Array {
   return bytes;
 }
 
-/** Decodes an entry of type ConfChange. Throws RangeError if the bytes are not one. */
+/** Decodes the data of a `ConfChange` entry. Throws `RangeError` if it is malformed. */
 export function decodeConfChange(data: Uint8Array): ConfChange {
   if (data.length < 9) {
     throw new RangeError(`Cannot decode a membership change: got ${data.length} bytes, need 9`);
@@ -119,7 +127,7 @@ export function decodeConfChange(data: Uint8Array): ConfChange {
   };
 }
 
-/** Decodes an entry of type ConfChangeV2. Throws RangeError if the bytes are not one. */
+/** Decodes the data of a `ConfChangeV2` entry. Throws `RangeError` if it is malformed. */
 export function decodeConfChangeV2(data: Uint8Array): ConfChangeV2 {
   if (data.length === 0) {
     return { kind: "v2", transition: ConfChangeTransition.Auto, changes: [], context: NO_DATA };

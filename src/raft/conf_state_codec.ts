@@ -1,4 +1,4 @@
-// A configuration as bytes: on the wire, in the log and in snapshots.
+// Binary encoding of a `ConfState`, shared by the peer protocol, the WAL and snapshot files.
 //
 //   voters, learners, votersOutgoing, learnersNext: each count u16 and f64s | autoLeave u8
 
@@ -19,7 +19,7 @@ function writeIds(writer: BytesWriter, ids: readonly ReplicaId[]): void {
   for (const id of ids) writer.f64(id);
 }
 
-/** Throws CodecError. */
+/** Reads a `ConfState`. Throws `CodecError` if the input is malformed. */
 export function readConfState(reader: BytesReader): ConfState {
   return {
     voters: readIds(reader),

@@ -1,76 +1,96 @@
-// The options of one replica, their defaults and the relations between them.
+// Options for a Raft replica, with their defaults and validation.
 
 import type { LogIndex, ReplicaId } from "../base/ids.ts";
 import type { Storage } from "./storage.ts";
 import { isLocalTarget, NONE } from "./types.ts";
 
-/** How a leader makes sure that it still leads before it serves a read. */
+/** How a leader confirms its leadership before it serves a read. */
 type ReadOnlyMode =
-  /** By a round of heartbeats to a quorum. Rests on no clock. */
+  /** ReadIndex with a heartbeat round to a quorum. Does not depend on clocks. */
   | "safe"
   /**
-   * By trusting that a quorum check within the election timeout keeps other replicas from leading.
-   * Rests on bounded clock drift and on processes that never pause; Pontoon's node refuses it.
+   * Leader lease: assumes that no other replica can be elected within an election timeout of a
+   * successful CheckQuorum. This requires bounded clock drift and no process pauses, so Pontoon
+   * nodes never use it.
    */
   | "lease-based";
 
 export interface RaftConfig {
-  /** Our own id; neither 0 nor one of the local threads. */
+  /** ID of this replica. Must not be 0 or the ID of a local storage thread. */
   readonly id: ReplicaId;
   readonly storage: Storage;
   /**
-   * Uniform integer in [0, bound). The core's only randomness: it spreads election timeouts over
-   * [electionTicks, 2 * electionTicks).
+   * Source of uniform integers in [0, bound). It is the only randomness in the core, and spreads
+   * election timeouts over [electionTicks, 2 * electionTicks).
    */
   readonly random: (bound: number) => number;
-  /** Ticks without a message from a leader until a follower campaigns; more than `heartbeatTicks`. */
+  /**
+   * Minimum number of ticks without a message from the leader before a follower campaigns. Must
+   * exceed `heartbeatTicks`.
+   */
   readonly electionTicks: number;
   /** Ticks between a leader's heartbeats. */
   readonly heartbeatTicks: number;
-  /** Last index the state machine already holds; 0 or at least what storage's snapshot covers. */
+  /**
+   * Last index that the state machine has already applied. Must be 0 or at least the index of the
+   * stored snapshot.
+   */
   readonly applied?: LogIndex;
-  /** Ready hands local writes out as messages and is never advanced. Default false. */
+  /**
+   * If true, `Ready` emits storage work as local messages and `advance()` is not called. Defaults
+   * to false.
+   */
   readonly asyncStorageWrites?: boolean;
   /**
-   * Committed entries are handed out to be applied before they are durable here: a quorum has them (dissertation
-   * §10.2.1). Only for a state that never outlives the log. Default: not with asynchronous storage writes.
+   * If true, committed entries may be applied before they are durable locally, because a quorum has
+   * already stored them (dissertation §10.2.1). This is safe only if the applied state never
+   * survives a crash that the log does not. Defaults to `!asyncStorageWrites`.
    */
   readonly appliesUnstable?: boolean;
-  /** Encoded size of the entries in one append; one entry always fits. Default: unlimited. */
+  /**
+   * Maximum encoded size of the entries in one append. One entry is always allowed. Unlimited by
+   * default.
+   */
   readonly maxMessageBytes?: number;
-  /** Encoded size of entries handed out to be applied and not confirmed. Default: as above. */
+  /**
+   * Maximum encoded size of entries that were emitted for applying but not yet reported as applied.
+   * Defaults to `maxMessageBytes`.
+   */
   readonly maxApplyingBytes?: number;
-  /** Data bytes of the leader's uncommitted entries; beyond it proposals are dropped. */
+  /** Maximum payload size of the leader's uncommitted entries. Further proposals are dropped. */
   readonly maxUncommittedBytes?: number;
-  /** Appends in flight to one follower; at least 1. */
+  /** Maximum number of in-flight appends per follower. Must be at least 1. */
   readonly maxInflightMessages: number;
-  /** Data bytes in flight to one follower; at least `maxMessageBytes`. Default: unlimited. */
+  /**
+   * Maximum in-flight payload size per follower. Must be at least `maxMessageBytes`. Unlimited by
+   * default.
+   */
   readonly maxInflightBytes?: number;
-  /** Reads waiting for their leadership to be confirmed; beyond it reads are refused. */
+  /** Maximum number of reads waiting for leadership confirmation. Further reads are rejected. */
   readonly maxPendingReads?: number;
-  /** A leader steps down when it has not heard from a quorum for an election timeout. */
+  /** If true, a leader steps down after an election timeout without contact with a quorum. */
   readonly checkQuorum?: boolean;
-  /** Ask before campaigning whether an election could be won (dissertation §9.6). */
+  /** If true, a replica runs a PreVote round before it campaigns (dissertation §9.6). */
   readonly preVote?: boolean;
   readonly readOnly?: ReadOnlyMode;
-  /** A follower drops proposals instead of passing them to the leader. */
+  /** If true, a follower drops proposals instead of forwarding them to the leader. */
   readonly disableProposalForwarding?: boolean;
   /**
-   * The leader lets any membership change into the log. Changes that don't fit the configuration
-   * then have to be recognized when they are applied.
+   * If true, the leader appends membership changes without validating them. The application must
+   * then detect invalid changes when it applies them.
    */
   readonly disableConfChangeValidation?: boolean;
-  /** A leader that was removed or demoted becomes a follower when it applies that. */
+  /** If true, a leader steps down when it applies its own removal or demotion. */
   readonly stepDownOnRemoval?: boolean;
 }
 
 /** A {@linkcode RaftConfig} with every option filled in. */
 export type ResolvedConfig = Required<RaftConfig>;
 
-/** Default bound on reads that wait; each is a few dozen bytes, and the node batches its own. */
+/** Default for `maxPendingReads`. A read takes a few dozen bytes, and the node batches reads. */
 const MAX_PENDING_READS_DEFAULT = 4096;
 
-/** Fills in defaults. Throws RangeError when a value or a relation between values is wrong. */
+/** Fills in defaults and validates the options. Throws `RangeError` if they are invalid. */
 export function resolveConfig(config: RaftConfig): ResolvedConfig {
   const maxMessageBytes = config.maxMessageBytes ?? Infinity;
   const asyncStorageWrites = config.asyncStorageWrites ?? false;

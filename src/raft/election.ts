@@ -1,6 +1,9 @@
-// Elections: starting one, voting, counting votes.
-// A replica never campaigns if it is no voter, or while it has a committed membership change to apply.
-// Source: Raft §5.2, §5.4.1; dissertation §9.6 (pre-vote) and §3.10 (transfer).
+// Raft leader election: campaigning, granting votes and counting them.
+//
+// A replica campaigns only if it is a voter and has applied every committed membership change
+// (invariant: conf-change-on-apply).
+//
+// Source: Raft §5.2, §5.4.1; dissertation §9.6 (PreVote) and §3.10 (leadership transfer).
 
 import { handleAppendEntries, handleHeartbeat, handleSnapshot } from "./follower.ts";
 import type { Raft } from "./raft.ts";
@@ -19,13 +22,13 @@ import {
   type StepError,
 } from "./types.ts";
 
-/** Why a campaign starts. */
+/** Type of campaign: a PreVote round, a regular election, or a leadership transfer. */
 type CampaignKind = "pre-election" | "election" | "transfer";
 
-/** Starts a campaign, unless this replica leads already or may not campaign. */
+/** Starts a campaign, unless this replica is already the leader or is not allowed to campaign. */
 export function hup(raft: Raft, kind: CampaignKind): void {
   if (raft.role === Role.Leader || !raft.promotable()) return;
-  // A change that is committed but not applied may have removed us, or changed the voters.
+  // A committed but unapplied change may have removed this replica or changed the voters.
   if (hasUnappliedConfChange(raft)) return;
   campaign(raft, kind);
 }
@@ -44,13 +47,13 @@ function campaign(raft: Raft, kind: CampaignKind): void {
   const pre = kind === "pre-election";
   if (pre) raft.becomePreCandidate();
   else raft.becomeCandidate();
-  // A pre-vote asks about the next term without entering it.
+  // A pre-vote is for the next term, but does not increment the current term.
   const term = pre ? raft.term + 1 : raft.term;
   const lastIndex = raft.log.lastIndex();
   const lastTerm = raft.log.lastTerm();
   for (const id of jointIds(raft.tracker.config)) {
     if (id === raft.id) {
-      // Our own vote counts once it is durable, so it comes back to us as a message.
+      // The candidate's own vote counts only once it is durable, so it is sent as a message.
       const own = newMessage(voteResponseType(pre), id, raft.id);
       own.term = term;
       raft.send(own);
@@ -71,8 +74,8 @@ function voteResponseType(pre: boolean): MessageType {
 }
 
 /**
- * Answers a Vote or PreVote. Learners answer too: the candidate may know of a promotion that has not
- * reached us, and may depend on our vote.
+ * Responds to a Vote or PreVote request. Learners respond too, because the candidate may know of a
+ * promotion that the learner has not yet seen, and may need its vote.
  */
 export function handleVoteRequest(raft: Raft, message: Message): void {
   const pre = message.type === MessageType.PreVote;
@@ -81,7 +84,7 @@ export function handleVoteRequest(raft: Raft, message: Message): void {
     (pre && message.term > raft.term);
   const response = newMessage(voteResponseType(pre), message.from, raft.id);
   if (canVote && raft.log.isUpToDate(message.index, message.logTerm)) {
-    // The request's term, not ours: a granted pre-vote is about a term that we have not entered.
+    // Use the request's term: a granted pre-vote is for a term that this replica has not entered.
     response.term = message.term;
     raft.send(response);
     if (!pre) {
@@ -97,8 +100,11 @@ export function handleVoteRequest(raft: Raft, message: Message): void {
 }
 
 /**
- * What is committed travels with votes. The last leader may be gone for good before all knew that a change of the
- * voters was committed: then those who know may not campaign any more, and those who don't can't win. Source: raft-rs.
+ * Piggybacks the commit index and its term on a vote request or rejection, as raft-rs does.
+ *
+ * The leader may fail permanently before all replicas learn that a change of voters is committed.
+ * Without this information, the replicas that know of the change might no longer be allowed to
+ * campaign, and the others could not win.
  */
 function tellCommitted({ log }: Raft, message: Message): void {
   const term: number = log.term(log.committed);
@@ -107,19 +113,22 @@ function tellCommitted({ log }: Raft, message: Message): void {
   message.rejectHint = term;
 }
 
-/** Takes from a vote or its answer what is committed, if our log has that entry: all before it is the same then. */
+/**
+ * Advances the commit index from a vote message if the local log contains that entry. By the Log
+ * Matching Property, all earlier entries match as well.
+ */
 export function learnCommitted(raft: Raft, { commit, rejectHint }: Message): void {
   const { log } = raft;
   const term: number = rejectHint;
   if (raft.role === Role.Leader || commit <= log.committed || !log.matchTerm(commit, term)) return;
   log.commitTo(commit);
-  // Others may have the vote from now on: the change is applied before the next campaign.
+  // The set of voters may have changed. Step down and apply the change before campaigning again.
   if (raft.role !== Role.Follower && hasUnappliedConfChange(raft)) {
     raft.becomeFollower(raft.term, NONE);
   }
 }
 
-/** Handles what a candidate or pre-candidate receives. */
+/** Handles a message on a candidate or pre-candidate. */
 export function stepCandidate(raft: Raft, message: Message): StepError | null {
   switch (message.type) {
     case MessageType.Propose:
@@ -141,7 +150,8 @@ export function stepCandidate(raft: Raft, message: Message): StepError | null {
       handleQuiesce(raft, message);
       return null;
     case MessageType.VoteResponse:
-      // Only a candidate counts votes, and only a pre-candidate counts pre-votes: others come too late.
+      // Only a candidate counts votes and only a pre-candidate counts pre-votes. Other responses
+      // are stale.
       if (raft.role === Role.Candidate) countVote(raft, message);
       return null;
     case MessageType.PreVoteResponse:
@@ -161,12 +171,12 @@ function countVote(raft: Raft, message: Message): void {
       raft.becomeLeader();
       bcastAppend(raft);
     }
-    // Otherwise the other voters have elected us before our own term and vote are durable. If we led now,
-    // we might send entries of this term, crash, forget the term, be elected by the same votes again, and
-    // send other entries of the same term and index. So we wait for our own vote: it comes when both are
-    // durable.
+    // Otherwise the other voters formed a quorum before this replica's term and vote became
+    // durable. If it became leader now, it could send entries, crash, forget the term, win the same
+    // votes again and send different entries with the same term and index. It therefore waits for
+    // its own vote, which arrives once both are durable.
   } else if (result === VoteResult.Lost) {
-    // A rejected pre-vote of a higher term never gets here: it has made us a follower already.
+    // A pre-vote rejection with a higher term never gets here: it already caused a step-down.
     raft.becomeFollower(raft.term, NONE);
   }
 }

@@ -1,5 +1,9 @@
-// What a follower (or a candidate that has found its leader) does with a leader's messages.
-// Never changes an entry that is committed; never answers before what it says is durable (raft.send).
+// Raft follower: handles appends, heartbeats and snapshots from the leader. A candidate that
+// discovers a leader uses the same handlers.
+//
+// Committed entries are never overwritten. `Raft.send` delays each append response until the state
+// that it reports is durable.
+//
 // Source: Raft §5.3, §7.
 
 import type { ReplicaId } from "../base/ids.ts";
@@ -19,7 +23,7 @@ import {
   type StepError,
 } from "./types.ts";
 
-/** Handles what a follower receives. */
+/** Handles a message on a follower. */
 export function stepFollower(raft: Raft, message: Message): StepError | null {
   switch (message.type) {
     case MessageType.Propose:
@@ -46,11 +50,11 @@ export function stepFollower(raft: Raft, message: Message): StepError | null {
       if (raft.leader !== NONE) forward(raft, message);
       return null;
     case MessageType.ForgetLeader:
-      // A lease-based leader relies on our not voting for another replica.
+      // Lease-based reads rely on followers not voting for another replica during the lease.
       if (raft.config.readOnly !== "lease-based") raft.leader = NONE;
       return null;
     case MessageType.TimeoutNow:
-      // The leader itself asks for it, so there is nothing a pre-vote could find out.
+      // Skip PreVote, because the leader itself requested this election.
       hup(raft, "transfer");
       return null;
     case MessageType.ReadIndexResponse:
@@ -66,7 +70,7 @@ export function hearLeader(raft: Raft, leader: ReplicaId): void {
   raft.leader = leader;
 }
 
-/** Passes a message on to the leader, as if it had arisen here. */
+/** Forwards a message to the leader, which handles it like a local message. */
 function forward(raft: Raft, message: Message): void {
   raft.send({ ...message, to: raft.leader, term: 0 });
 }
@@ -74,7 +78,7 @@ function forward(raft: Raft, message: Message): void {
 export function handleAppendEntries(raft: Raft, message: Message): void {
   const response = newMessage(MessageType.AppendResponse, message.from, raft.id);
   if (message.index < raft.log.committed) {
-    // Stale: all up to our commit index matches any leader's log.
+    // The append is stale. Entries up to the commit index match every leader's log.
     response.index = raft.log.committed;
     raft.send(response);
     return;
@@ -86,8 +90,8 @@ export function handleAppendEntries(raft: Raft, message: Message): void {
     raft.send(response);
     return;
   }
-  // Up to `index` the leader has only entries of `logTerm` or older terms, so none of ours that is newer
-  // can match.
+  // The leader's entries up to `index` have terms of at most `logTerm`, so local entries with a
+  // higher term cannot match.
   const hint = raft.log.findConflictByTerm(Math.min(index, raft.log.lastIndex()), logTerm);
   response.index = index;
   response.reject = true;
@@ -110,16 +114,16 @@ export function handleSnapshot(raft: Raft, message: Message): void {
   raft.send(response);
 }
 
-/** Replaces log and configuration by a snapshot; false if it has nothing for us. */
+/** Replaces the log and configuration with a snapshot. Returns false if the snapshot is ignored. */
 function restore(raft: Raft, snapshot: Snapshot): boolean {
   const { index, term, confState } = snapshot.metadata;
   if (index <= raft.log.committed) return false;
   assert(raft.role === Role.Follower, "only a follower takes a snapshot");
   const { voters, learners, votersOutgoing } = confState;
-  // Much here relies on our being a member, so we refuse a snapshot from before we were one.
+  // The core assumes that this replica is a member, so ignore a snapshot that predates its joining.
   if (![voters, learners, votersOutgoing].some((ids) => ids.includes(raft.id))) return false;
   if (raft.log.matchTerm(index, term)) {
-    // We have all of its entries, and learn only that they are committed.
+    // The log already contains every entry in the snapshot, so only the commit index advances.
     raft.log.commitTo(index);
     return false;
   }

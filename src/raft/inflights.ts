@@ -1,13 +1,13 @@
-// The window of AppendEntries that are on their way to one follower: a ring of (last index, bytes).
-// Never sends or counts anything that carries no entries.
+// Flow-control window for the AppendEntries messages in flight to one follower, stored as a ring
+// buffer of (last index, size). Empty appends are not counted.
 
 import type { LogIndex } from "../base/ids.ts";
 import { assert } from "../base/assert.ts";
 
-/** Slots allocated at first; the ring doubles up to its limit as it fills. */
+/** Initial capacity of the ring buffer. It doubles as needed, up to the message limit. */
 const INITIAL_SLOTS = 16;
 
-/** A bounded first-in first-out window, limited in messages and in bytes. */
+/** A FIFO window that is bounded by message count and by total size. */
 export class Inflights {
   readonly #maxMessages: number;
   readonly #maxBytes: number;
@@ -17,7 +17,9 @@ export class Inflights {
   #indexes: LogIndex[] = [];
   #sizes: number[] = [];
 
-  /** `maxBytes` may be Infinity. One message may overshoot it; none is added after that. */
+  /**
+   * Creates an empty window. `maxBytes` may be `Infinity`. The last message added may exceed it.
+   */
   constructor(maxMessages: number, maxBytes: number) {
     this.#maxMessages = maxMessages;
     this.#maxBytes = maxBytes;
@@ -31,12 +33,12 @@ export class Inflights {
     return this.#bytes;
   }
 
-  /** Whether nothing more may be sent until something is freed. */
+  /** Returns true if no message may be added until one is freed. */
   full(): boolean {
     return this.#count >= this.#maxMessages || this.#bytes >= this.#maxBytes;
   }
 
-  /** Notes a message whose last entry is `lastIndex`. Indexes must ascend. */
+  /** Records a message whose last entry is `lastIndex`. Indexes must be increasing. */
   add(lastIndex: LogIndex, sizeBytes: number): void {
     assert(!this.full(), "cannot add to a full in-flight window");
     if (this.#count === this.#indexes.length) this.#grow();

@@ -1,6 +1,8 @@
-// What a leader does with proposals, answers, transfers and its own timers.
-// Never appends for a group it has left, nor while it hands leadership over.
-// Source: Raft §5.3, §6; dissertation §3.10 (transfer), §6.2 (stepping down).
+// Raft leader: handles proposals, follower responses, leadership transfer and CheckQuorum.
+//
+// The leader drops proposals after its removal from the group and during a leadership transfer.
+//
+// Source: Raft §5.3, §6; dissertation §3.10 (leadership transfer), §6.2 (stepping down).
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex } from "../base/ids.ts";
@@ -26,13 +28,13 @@ import {
   type StepError,
 } from "./types.ts";
 
-/** What is proposed: an entry before it has a place in a log. */
+/** A proposed entry that has no term or index yet. */
 export interface Proposal {
   readonly type: EntryType;
   readonly data: Uint8Array;
 }
 
-/** Handles what a leader receives. */
+/** Handles a message on a leader. */
 export function stepLeader(raft: Raft, message: Message): StepError | null {
   switch (message.type) {
     case MessageType.Beat:
@@ -60,7 +62,7 @@ export function stepLeader(raft: Raft, message: Message): StepError | null {
       handleSnapshotStatus(progress, message);
       return null;
     case MessageType.Unreachable:
-      // An append is probably lost, so the follower would reject those that we send optimistically after it.
+      // An append was probably lost, so the follower would reject the appends pipelined after it.
       if (progress.state === ProgressState.Replicate) progress.becomeProbe();
       return null;
     case MessageType.TransferLeader:
@@ -72,8 +74,8 @@ export function stepLeader(raft: Raft, message: Message): StepError | null {
 }
 
 /**
- * Appends proposals and sends them out. A membership change that can't be taken now is replaced by
- * an empty entry, so that the other proposals keep their places.
+ * Appends proposals and replicates them. A rejected membership change is replaced with an empty
+ * entry, so that the other proposals keep their indexes.
  */
 export function propose(raft: Raft, proposals: readonly Proposal[]): StepError | null {
   assert(proposals.length > 0, "a proposal has at least one entry");
@@ -100,9 +102,10 @@ export function propose(raft: Raft, proposals: readonly Proposal[]): StepError |
 }
 
 /**
- * Appends entries of our term to our own log, to be acknowledged by ourselves once they are durable.
- * False, and no change, if the uncommitted entries would take too much room; empty data always fits,
- * and so does anything if nothing is uncommitted.
+ * Appends entries to the leader's log and queues its own acknowledgement for when they are durable.
+ *
+ * Returns false, with no effect, if the entries would exceed `maxUncommittedBytes`. Empty entries
+ * are always accepted, and so is any proposal when nothing is uncommitted.
  */
 export function appendToOwnLog(raft: Raft, proposals: readonly Proposal[]): boolean {
   let sizeBytes = 0;
@@ -125,13 +128,13 @@ export function appendToOwnLog(raft: Raft, proposals: readonly Proposal[]): bool
   return true;
 }
 
-/** Notes that everything up to `index` is applied; leaves a joint configuration if it is time. */
+/** Records that entries up to `index` are applied, and leaves a joint configuration if due. */
 export function applied(raft: Raft, index: LogIndex, sizeBytes: number): void {
   raft.log.appliedTo(Math.max(index, raft.log.applied), sizeBytes);
   leaveJointIfDue(raft);
 }
 
-/** Gives up a transfer of leadership. */
+/** Aborts the leadership transfer in progress, if any. */
 export function endTransfer(raft: Raft): void {
   if (raft.leadTransferee === NONE) return;
   raft.leadTransferee = NONE;
@@ -139,9 +142,11 @@ export function endTransfer(raft: Raft): void {
 }
 
 /**
- * Proposes to leave a joint configuration, if the leader is to do so by itself. During a transfer of leadership
- * the proposal is dropped. The next leader then makes it, or this one when the transfer has failed: it can't wait
- * for the next applied entry, because there may never be one.
+ * Proposes leaving the joint configuration if `autoLeave` is set and the change has been applied.
+ *
+ * The proposal is dropped during a leadership transfer. In that case the new leader repeats it, or
+ * this leader does when the transfer is aborted. Waiting for the next applied entry would not work,
+ * because there may never be another entry.
  */
 function leaveJointIfDue(raft: Raft): void {
   const { role, tracker, log, pendingConfIndex } = raft;
@@ -159,8 +164,8 @@ function checkQuorum(raft: Raft): void {
 function handleHeartbeatResponse(raft: Raft, progress: Progress, message: Message): void {
   progress.recentActive = true;
   progress.appendPaused = false;
-  // An empty append passes even a full window, and its answer frees the window. A probed follower that
-  // lacks nothing needs one, too, to count as replicating again.
+  // An empty append bypasses a full window, and its response frees the window. An up-to-date
+  // follower in the Probe state also needs an append to return to the Replicate state.
   if (progress.match < raft.log.lastIndex() || progress.state === ProgressState.Probe) {
     maybeSendAppend(raft, progress, true);
   }
@@ -169,11 +174,11 @@ function handleHeartbeatResponse(raft: Raft, progress: Progress, message: Messag
 
 function handleSnapshotStatus(progress: Progress, message: Message): void {
   if (progress.state !== ProgressState.Snapshot) return;
-  // Probing goes on after the snapshot only if it arrived.
+  // Resume probing after the snapshot's index only if the snapshot was delivered.
   if (message.reject) progress.pendingSnapshot = 0;
   progress.becomeProbe();
-  // After a success its acknowledgement comes by itself; after a failure the next try can wait for
-  // a heartbeat.
+  // On success, wait for the follower's append response. On failure, retry after the next
+  // heartbeat.
   progress.appendPaused = true;
 }
 
@@ -181,7 +186,7 @@ function transferLeader(raft: Raft, progress: Progress): void {
   if (progress.isLearner) return;
   const target = progress.id;
   if (raft.leadTransferee === target) return;
-  // A new target replaces the old one. If this replica is the target, the transfer only ends.
+  // A new target replaces the previous target. A transfer to the leader itself aborts the transfer.
   if (target === raft.id) return endTransfer(raft);
   raft.electionElapsed = 0;
   raft.leadTransferee = target;

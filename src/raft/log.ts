@@ -1,6 +1,7 @@
-// One replica's log: stable storage with the unstable end laid over it, and the three marks
-// committed, applying, applied. Never writes storage and never decides what to commit.
-// Source: Raft §5.3; the applying mark and its byte budget as in etcd-raft.
+// The Raft log: stable storage overlaid with the unstable tail, plus the committed, applying and
+// applied indexes. It only reads from storage, and its callers decide what to commit.
+//
+// Source: Raft §5.3. The applying index and its byte budget follow etcd-raft.
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex, ReplicaId, Term } from "../base/ids.ts";
@@ -9,7 +10,7 @@ import { type Storage, UNKNOWN_TERM } from "./storage.ts";
 import { type Entry, NO_ENTRIES, type Snapshot } from "./types.ts";
 import { Unstable } from "./unstable.ts";
 
-/** A place in a log, which identifies an entry. */
+/** Index and term, which together identify an entry. */
 interface EntryId {
   readonly index: LogIndex;
   readonly term: Term;
@@ -18,18 +19,18 @@ interface EntryId {
 export class RaftLog {
   readonly #storage: Storage;
   readonly unstable: Unstable;
-  /** Highest index known to be durable on a quorum. *Invariant:* never runs back. */
+  /** Highest index known to be durable on a quorum. *Invariant:* it never decreases. */
   committed: LogIndex;
-  /** Highest index handed out to be applied. *Invariant:* applied <= applying <= committed. */
+  /** Highest index emitted for applying. *Invariant:* applied <= applying <= committed. */
   #applying: LogIndex;
-  /** Highest index whose application was confirmed. */
+  /** Highest index reported as applied. */
   #applied: LogIndex;
-  /** Bound on the encoded size of what was handed out to be applied and is not yet confirmed. */
+  /** Maximum encoded size of entries emitted for applying but not yet reported as applied. */
   readonly #maxApplyingBytes: number;
   #applyingBytes = 0;
   #applyingPaused = false;
 
-  /** Starts with everything up to the storage's snapshot committed and applied. */
+  /** Creates a log in which everything up to the stored snapshot is committed and applied. */
   constructor(storage: Storage, maxApplyingBytes: number) {
     assert(maxApplyingBytes > 0, "the budget for entries being applied must be positive");
     this.#storage = storage;
@@ -55,7 +56,7 @@ export class RaftLog {
   }
 
   lastIndex(): LogIndex {
-    // An index of 0 means that the unstable end is empty; it never holds entry 0.
+    // The unstable tail never contains index 0, so 0 means that it is empty.
     return this.unstable.lastIndex() || this.#storage.lastIndex();
   }
 
@@ -65,7 +66,7 @@ export class RaftLog {
     return term;
   }
 
-  /** Term at `index`, or UNKNOWN_TERM where it was compacted away or is not there yet. */
+  /** Returns the term at `index`, or `UNKNOWN_TERM` if it is compacted or past the end. */
   term(index: LogIndex): Term {
     const term = this.unstable.term(index);
     if (term !== UNKNOWN_TERM) return term;
@@ -77,15 +78,16 @@ export class RaftLog {
     return this.term(index) === term && term !== UNKNOWN_TERM;
   }
 
-  /** Whether a log that ends in (index, term) has all that ours has (Raft §5.4.1). */
+  /** Returns true if a log ending at (index, term) is at least as up to date (Raft §5.4.1). */
   isUpToDate(index: LogIndex, term: Term): boolean {
     const lastTerm = this.lastTerm();
     return term > lastTerm || (term === lastTerm && index >= this.lastIndex());
   }
 
   /**
-   * Takes a leader's entries after (prevIndex, prevTerm) and its commit index (Raft §5.3).
-   * Returns the last index that now matches the leader's log, or -1 if the logs do not meet there.
+   * Appends the leader's entries after (prevIndex, prevTerm) and advances the commit index (Raft
+   * §5.3). Returns the last index known to match the leader's log, or -1 if the previous entry does
+   * not match.
    */
   maybeAppend(
     prevIndex: LogIndex,
@@ -106,7 +108,7 @@ export class RaftLog {
     return lastNew;
   }
 
-  /** Position of the first entry that differs from ours or that we lack; -1 if there is none. */
+  /** Returns the array position of the first conflicting or missing entry, or -1 if all match. */
   #findConflict(entries: readonly Entry[]): number {
     if (entries.length > 0 && entries[0].index === this.lastIndex() + 1) return 0;
     for (let i = 0; i < entries.length; i++) {
@@ -115,7 +117,7 @@ export class RaftLog {
     return -1;
   }
 
-  /** Appends entries, replacing uncommitted ones from the first one's index on. */
+  /** Appends entries, overwriting any uncommitted entries at or after the first new index. */
   append(entries: readonly Entry[]): void {
     if (entries.length === 0) return;
     const after = entries[0].index - 1;
@@ -124,9 +126,9 @@ export class RaftLog {
   }
 
   /**
-   * Guesses up to where this log matches another one, of which a single (index, term) is known.
-   * Returns the highest index up to `index` whose term is at most `term`, or unknown here (then with
-   * term 0).
+   * Estimates where this log last matches another log that contains (index, term). Returns the
+   * highest entry at or below `index` whose term is at most `term`. An entry with an unknown term
+   * also ends the search, and is returned with term 0.
    */
   findConflictByTerm(index: LogIndex, term: Term): EntryId {
     for (let at = index; at > 0; at--) {
@@ -147,14 +149,17 @@ export class RaftLog {
     this.committed = index;
   }
 
-  /** Commits up to `index` if its entry is of `term` (Raft §5.4.2); whether that changed anything. */
+  /**
+   * Commits up to `index` if that entry has the given term (Raft §5.4.2). Returns true if the
+   * commit index advanced.
+   */
   maybeCommit(index: LogIndex, term: Term): boolean {
     if (index <= this.committed || term === 0 || this.term(index) !== term) return false;
     this.commitTo(index);
     return true;
   }
 
-  /** Confirms that everything up to `index` was applied, freeing `sizeBytes` of the budget. */
+  /** Records that entries up to `index` are applied, and frees `sizeBytes` of the budget. */
   appliedTo(index: LogIndex, sizeBytes: number): void {
     assert(
       this.#applied <= index && index <= this.committed,
@@ -166,12 +171,12 @@ export class RaftLog {
     this.#applyingPaused = this.#applyingBytes >= this.#maxApplyingBytes;
   }
 
-  /** Notes that everything up to `index` was handed out to be applied. */
+  /** Records that entries up to `index` were emitted for applying. */
   acceptApplying(index: LogIndex, sizeBytes: number, allowUnstable: boolean): void {
     assert(index <= this.committed, `cannot apply ${index}: only ${this.committed} is committed`);
     this.#applying = index;
     this.#applyingBytes += sizeBytes;
-    // Pause when the budget is spent, or when it cut short what was handed out.
+    // Pause if the budget is exhausted or if it truncated this batch.
     this.#applyingPaused = this.#applyingBytes >= this.#maxApplyingBytes ||
       index < this.#maxAppliable(allowUnstable);
   }
@@ -180,13 +185,16 @@ export class RaftLog {
     return allowUnstable ? this.committed : Math.min(this.committed, this.unstable.offset - 1);
   }
 
-  /** Whether there is anything to apply. A pending snapshot goes first. */
+  /** Returns true if there are entries to apply. A pending snapshot must be installed first. */
   hasNextCommitted(allowUnstable: boolean): boolean {
     return !this.#applyingPaused && this.unstable.snapshot === null &&
       this.#applying < this.#maxAppliable(allowUnstable);
   }
 
-  /** What to apply next, within the budget. Entries not yet durable here only if allowed. */
+  /**
+   * Returns the next entries to apply, within the budget. Includes entries that are not yet durable
+   * locally only if `allowUnstable` is true.
+   */
   nextCommitted(allowUnstable: boolean): readonly Entry[] {
     if (!this.hasNextCommitted(allowUnstable)) return NO_ENTRIES;
     const budget = this.#maxApplyingBytes - this.#applyingBytes;
@@ -195,24 +203,27 @@ export class RaftLog {
     return entries;
   }
 
-  /** A snapshot for replica `to`, or null if there is none at present. */
+  /** Returns a snapshot for replica `to`, or null if none is available yet. */
   snapshot(to: ReplicaId): Snapshot | null {
     return this.unstable.snapshot ?? this.#storage.snapshot(to);
   }
 
-  /** Replaces the whole log by a snapshot. */
+  /** Replaces the entire log with a snapshot. */
   restore(snapshot: Snapshot): void {
     this.committed = snapshot.metadata.index;
     this.unstable.restore(snapshot);
   }
 
-  /** Entries from `lo` on, cut to `maxBytes` but to no less than one; null if compacted away. */
+  /** Returns the entries starting at `lo`, with the same limits as `slice`. */
   entriesFrom(lo: LogIndex, maxBytes: number): readonly Entry[] | null {
     const last = this.lastIndex();
     return lo > last ? NO_ENTRIES : this.slice(lo, last + 1, maxBytes);
   }
 
-  /** Entries `[lo, hi)`, cut to `maxBytes` but to no less than one; null if compacted away. */
+  /**
+   * Returns the entries in `[lo, hi)`, limited to `maxBytes` but at least one. Returns null if `lo`
+   * is compacted.
+   */
   slice(lo: LogIndex, hi: LogIndex, maxBytes: number): readonly Entry[] | null {
     if (lo < this.firstIndex()) return null;
     assert(lo <= hi && hi <= this.lastIndex() + 1, `log slice [${lo}, ${hi}) is out of range`);
@@ -230,7 +241,7 @@ export class RaftLog {
     if (rest <= 0) return stable;
     const unstable = this.unstable.slice(offset, hi);
     const end = limitedEnd(unstable, 0, unstable.length, rest);
-    // `limitedEnd` never goes below one entry; here that one may be left out.
+    // `limitedEnd` always includes one entry, but here that entry is optional.
     if (end === 1 && entriesSizeBytes(unstable.slice(0, 1)) > rest) return stable;
     return stable.concat(end === unstable.length ? unstable : unstable.slice(0, end));
   }

@@ -1,6 +1,9 @@
-// Membership changes in a replica's life: which one the leader lets into the log, and what follows
-// when one is applied. A configuration takes effect when applied, not when appended.
-// Source: Raft §6 and dissertation §4, with the rules of etcd-raft.
+// Raft membership changes: validation on the leader, and the effects of applying a change.
+//
+// As in etcd-raft, a configuration takes effect when its entry is applied, not when it is appended,
+// and only one change may be pending at a time (invariant: conf-change-on-apply).
+//
+// Source: Raft §6 and dissertation §4.
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex } from "../base/ids.ts";
@@ -18,7 +21,7 @@ import { bcastAppend, maybeCommit, maybeSendAppend } from "./replication.ts";
 import { toConfState } from "./tracker.ts";
 import { type ConfState, EntryType, NONE, Role, type SnapshotMetadata } from "./types.ts";
 
-/** Why a leader may not take this membership change now; null if it may. */
+/** Returns the reason that the leader must reject this change, or null if it is acceptable. */
 export function confChangeRefusal(
   raft: Raft,
   proposal: { readonly type: EntryType; readonly data: Uint8Array },
@@ -41,7 +44,7 @@ export function confChangeRefusal(
   }
   if (joint && !wantsLeave) return "must transition out of joint config first";
   if (!joint && wantsLeave) return "not in joint state; refusing empty conf change";
-  // As no other change is pending, what fails here would fail when applied, on every replica.
+  // No other change is pending, so a change that fails this dry run would fail on every replica.
   try {
     changer(raft).apply(change);
     return null;
@@ -56,12 +59,12 @@ function changer(raft: Raft, from: Membership = raft.tracker): Changer {
 }
 
 /**
- * Applies the committed membership change at `index`. Throws {@linkcode ConfChangeError} if the
- * configuration does not allow it, which only a leader without validation lets happen.
+ * Applies the committed membership change at `index`. Throws {@linkcode ConfChangeError} if it is
+ * invalid, which is possible only if the leader has validation disabled.
  *
- * A snapshot may have been taken while entries from before it were still being applied. Its
- * configuration is the active one already; such a change only tells how the state machine gets there,
- * should the snapshot never be installed.
+ * A snapshot may arrive while earlier entries are still being applied. The snapshot's configuration
+ * is then already active, so an earlier change updates only `supersededMembership`. The state
+ * machine needs that result in case the snapshot is never installed.
  */
 export function applyConfChange(raft: Raft, change: AnyConfChange, index: LogIndex): ConfState {
   if (index > raft.snapshotConfIndex) {
@@ -86,7 +89,7 @@ export function installSnapshotMembership(raft: Raft, metadata: SnapshotMetadata
   );
 }
 
-/** Switches to a membership, and on a leader does what follows from it. */
+/** Activates a membership. A leader then re-evaluates its commit index and pending reads. */
 export function installMembership(raft: Raft, membership: Membership): ConfState {
   raft.tracker.install(membership.config, membership.members);
   const confState = toConfState(membership.config);
@@ -94,10 +97,10 @@ export function installMembership(raft: Raft, membership: Membership): ConfState
 
   const self = raft.tracker.progress(raft.id);
   if (self === undefined || self.isLearner) {
-    // This leader was removed or demoted. Until it steps down it goes on to replicate, without counting
-    // itself. It is better to hand leadership over before: if the old majority needed this replica (say,
-    // as one of two voters), the others may not be able to elect a leader while they lack entries that
-    // this one holds.
+    // The leader was removed or demoted. Until it steps down, it keeps replicating without counting
+    // itself toward the quorum. Callers should transfer leadership first: if the old majority
+    // needed this replica (for example, as one of two voters), the others may be unable to elect a
+    // leader while they lack entries that only this replica has.
     if (raft.config.stepDownOnRemoval) raft.becomeFollower(raft.term, NONE);
     return confState;
   }
@@ -105,7 +108,7 @@ export function installMembership(raft: Raft, membership: Membership): ConfState
   if (maybeCommit(raft)) {
     bcastAppend(raft);
   } else {
-    // New members need not wait for the next heartbeat.
+    // Probe new members now instead of waiting for the next heartbeat.
     for (const progress of raft.tracker.members) {
       if (progress.id !== raft.id) maybeSendAppend(raft, progress, false);
     }
@@ -117,7 +120,7 @@ export function installMembership(raft: Raft, membership: Membership): ConfState
   return confState;
 }
 
-/** Whether two descriptions mean the same configuration, in whatever order they list it. */
+/** Returns true if both states describe the same configuration, ignoring the order of IDs. */
 export function sameConfState(a: ConfState, b: ConfState): boolean {
   const same = (x: readonly number[], y: readonly number[]) =>
     x.length === y.length && x.every((id) => y.includes(id));

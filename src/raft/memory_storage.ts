@@ -1,5 +1,5 @@
-// A Storage in memory: the whole log in tests, the recent window of it in a node whose write-ahead log
-// holds the rest. Does no I/O; its owner mirrors here what has reached the disk.
+// In-memory implementation of `Storage`. It holds the entire log in tests, and a cache of recent
+// entries on a node. It performs no I/O: the caller adds entries once they are on disk.
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex, Term } from "../base/ids.ts";
@@ -16,7 +16,7 @@ import {
   type Snapshot,
 } from "./types.ts";
 
-/** What one held entry costs beside its data: the object, its array slot, the typed array's header. */
+/** Estimated memory overhead per entry: the object, its array slot and the typed array header. */
 const ENTRY_OVERHEAD_BYTES = 160;
 
 export class MemoryStorage implements Storage {
@@ -25,11 +25,11 @@ export class MemoryStorage implements Storage {
     data: NO_DATA,
     metadata: { index: 0, term: 0, confState: EMPTY_CONF_STATE },
   };
-  /** Index and term of the last entry compacted away, which `#entries` follow. */
+  /** Index and term of the last compacted entry. The live entries follow it. */
   #offset: LogIndex = 0;
   #offsetTerm: Term = 0;
   #entries: Entry[] = [];
-  /** Leading slots of `#entries` whose entries were compacted away but not yet cut off. */
+  /** Number of leading slots in `#entries` that are compacted but not yet removed. */
   #dead = 0;
   #heldBytes = 0;
 
@@ -71,14 +71,14 @@ export class MemoryStorage implements Storage {
     );
   }
 
-  /** The last snapshot installed or noted, for any replica. */
+  /** Returns the most recent snapshot, regardless of the recipient. */
   snapshot(): Snapshot | null {
     return this.#snapshot;
   }
 
   /**
-   * Adds entries, replacing those from the first one's index on. Entries at or below the compacted
-   * index are skipped. Throws if they would leave a gap.
+   * Appends entries, overwriting existing entries at or after the first new index. Skips entries
+   * that are already compacted. Throws if the entries would leave a gap.
    */
   append(entries: readonly Entry[]): void {
     if (entries.length === 0) return;
@@ -93,7 +93,10 @@ export class MemoryStorage implements Storage {
     }
   }
 
-  /** Replaces everything by a snapshot. False, and no change, if it is older than the present one. */
+  /**
+   * Replaces the log with a snapshot. Returns false, with no effect, if the snapshot is not newer
+   * than the current snapshot.
+   */
   applySnapshot(snapshot: Snapshot): boolean {
     if (this.#snapshot.metadata.index >= snapshot.metadata.index) return false;
     this.#snapshot = snapshot;
@@ -105,7 +108,7 @@ export class MemoryStorage implements Storage {
     return true;
   }
 
-  /** Notes a newer snapshot of what the log holds. The log stays; `compact` cuts it. */
+  /** Records a newer snapshot of this log. Entries are retained until `compact` is called. */
   setSnapshot(snapshot: Snapshot): void {
     assert(snapshot.metadata.index <= this.lastIndex(), "a snapshot can't cover what is not there");
     assert(snapshot.metadata.index >= this.#snapshot.metadata.index, "snapshots never run back");
@@ -113,10 +116,10 @@ export class MemoryStorage implements Storage {
   }
 
   /**
-   * Forgets the entries up to and including `index`, keeping its term. False, and no change, if they
-   * are gone already.
+   * Discards the entries up to and including `index`, but retains the term at `index`. Returns
+   * false if they are already compacted.
    *
-   * *Contract:* everything up to `index` was applied.
+   * *Contract:* all entries up to `index` have been applied.
    */
   compact(index: LogIndex): boolean {
     if (index <= this.#offset) return false;
@@ -129,7 +132,8 @@ export class MemoryStorage implements Storage {
     }
     this.#dead = end;
     this.#offset = index;
-    // Cutting moves what stays, so it waits until that is less than what goes: constant per entry.
+    // Slicing copies the live entries, so wait until half of the slots are dead. This makes the
+    // amortized cost per entry constant.
     if (this.#dead * 2 >= this.#entries.length) {
       this.#entries = this.#entries.slice(this.#dead);
       this.#dead = 0;
@@ -149,7 +153,7 @@ export class MemoryStorage implements Storage {
   }
 }
 
-/** Stands in for a compacted entry, so that its data can be collected. */
+/** Placeholder for a compacted entry, which lets its data be garbage collected. */
 const TOMBSTONE: Entry = Object.freeze({ term: 0, index: 0, type: 0, data: NO_DATA });
 
 function heldBytes(entry: Entry): number {

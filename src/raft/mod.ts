@@ -1,4 +1,4 @@
-// The consensus core: what the rest of the house may use of it. Re-exports only.
+// Entry point of the Raft consensus core. Contains only re-exports.
 
 export * from "./conf_change.ts";
 export { ConfChangeError } from "./changer.ts";

@@ -1,6 +1,7 @@
-// RawNode: the consensus core as others use it. Inputs are method calls, effects are the values in
-// `ready()`. It has no thread and no loop: its caller decides when to tick and what to do first.
-// Source: the RawNode of etcd-raft.
+// `RawNode`, the public interface of the Raft core, modelled on etcd-raft's type of that name.
+//
+// Inputs are method calls, and all effects are returned by `ready()`. There is no thread or event
+// loop: the caller decides when to tick and when to process each `Ready`.
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex, ReplicaId, Term } from "../base/ids.ts";
@@ -37,15 +38,15 @@ import {
   type StepError,
 } from "./types.ts";
 
-/** What became of a proposal. */
+/** Immediate result of a proposal. */
 export type ProposeResult =
-  /** In our log as leader: the first entry is at `index`, the others follow. Not yet committed. */
+  /** Appended to this leader's log starting at `index`, but not yet committed. */
   | { readonly kind: "appended"; readonly term: Term; readonly index: LogIndex }
-  /** On its way to the leader, as a message. */
+  /** Queued as a message to the leader. */
   | { readonly kind: "forwarded" }
-  /** Nowhere, with no effect ever. */
+  /** Discarded. The proposal will never take effect. */
   | { readonly kind: "dropped" }
-  /** A membership change that can't be made now; with no effect ever. */
+  /** A membership change that failed validation. It will never take effect. */
   | { readonly kind: "refused"; readonly reason: string };
 
 const FORWARDED: ProposeResult = Object.freeze({ kind: "forwarded" });
@@ -56,16 +57,19 @@ export class RawNode {
   readonly #raft: Raft;
   readonly #async: boolean;
   readonly #appliesUnstable: boolean;
-  // What the last Ready said: the next one gives only what has changed.
+  // State as of the previous `Ready`, used to report only changes.
   #toldLeader: ReplicaId;
   #toldRole: Role;
   #toldTerm: Term;
   #toldVote: ReplicaId;
   #toldCommit: LogIndex;
-  /** Synchronous mode: messages to step once the outstanding Ready is handled; null if there is none. */
+  /**
+   * Messages to step in `advance()`, or null if no `Ready` is outstanding. Used only in synchronous
+   * mode.
+   */
   #stepsOnAdvance: Message[] | null = null;
 
-  /** Throws RangeError if the configuration is not valid. */
+  /** Creates a replica. Throws `RangeError` if the configuration is invalid. */
   constructor(config: RaftConfig) {
     const raft = new Raft(config);
     this.#raft = raft;
@@ -82,7 +86,7 @@ export class RawNode {
     return this.#raft.id;
   }
 
-  /** The options in force, defaults included. */
+  /** Effective options, including defaults. */
   get config(): ResolvedConfig {
     return this.#raft.config;
   }
@@ -95,7 +99,7 @@ export class RawNode {
     return this.#raft.role;
   }
 
-  /** The leader of our term as far as we know, or NONE. */
+  /** Known leader of the current term, or `NONE`. */
   get leader(): ReplicaId {
     return this.#raft.leader;
   }
@@ -104,7 +108,7 @@ export class RawNode {
     return this.#raft.log.committed;
   }
 
-  /** Highest index whose application was reported. */
+  /** Highest index reported as applied. */
   get applied(): LogIndex {
     return this.#raft.log.applied;
   }
@@ -117,22 +121,22 @@ export class RawNode {
     return this.#raft.log.lastIndex();
   }
 
-  /** Our log up to there is known to be durable. */
+  /** Highest index known to be durable in the local log. */
   get stableIndex(): LogIndex {
     return this.#raft.log.unstable.offset - 1;
   }
 
-  /** Term of the entry at `index`; UNKNOWN_TERM where it was compacted away or is not there yet. */
+  /** Returns the term at `index`, or `UNKNOWN_TERM` if it is compacted or past the end. */
   termAt(index: LogIndex): Term {
     return this.#raft.log.term(index);
   }
 
-  /** The log after `index`, committed or not; null where it was compacted away. */
+  /** Returns all entries after `index`, committed or not, or null if they are compacted. */
   entriesAfter(index: LogIndex): readonly Entry[] | null {
     return this.#raft.log.entriesFrom(index + 1, Infinity);
   }
 
-  /** The replica that we voted for in our term, or NONE. */
+  /** Replica that received this replica's vote in the current term, or `NONE`. */
   get vote(): ReplicaId {
     return this.#raft.vote;
   }
@@ -145,37 +149,44 @@ export class RawNode {
     return this.#raft.leadTransferee;
   }
 
-  /** Data bytes of the leader's uncommitted entries (an underestimate, if anything). */
+  /** Payload size of the leader's uncommitted entries. May be an underestimate. */
   get uncommittedBytes(): number {
     return this.#raft.uncommittedBytes;
   }
 
-  /** Whether the group sleeps, as far as this replica knows: then it must not be ticked. */
+  /** Whether this replica is quiesced. A quiesced replica must not be ticked. */
   get quiescent(): boolean {
     return this.#raft.quiescent;
   }
 
   /**
-   * Puts the group to sleep if no replica in it lacks anything (RULES 12), and returns whether it did. To be
-   * called on a leader whose links to all members work. Any input wakes the group again.
+   * Quiesces the group if every replica is up to date and nothing is pending (invariant:
+   * safe-quiescence). Returns true on success. Call this only on a leader that is connected to all
+   * members. Any input unquiesces the group.
    */
   quiesce(): boolean {
     return quiesce(this.#raft);
   }
 
-  /** Wakes this replica; a follower also tells its leader. To be called when a link broke or a peer may be gone. */
+  /**
+   * Unquiesces this replica. A follower also notifies its leader. Call this when a link fails or a
+   * peer is suspected to be down.
+   */
   wake(): void {
     if (!this.#raft.quiescent) return;
     wake(this.#raft);
     greetLeader(this.#raft);
   }
 
-  /** A step of logical time. Not to be called for a quiescent group. */
+  /** Advances logical time by one tick. Must not be called while quiesced. */
   tick(): void {
     this.#raft.tick();
   }
 
-  /** Campaigns at once, unless we lead, are no voter or have a membership change to apply. */
+  /**
+   * Campaigns immediately, unless this replica is the leader, is not a voter, or has an unapplied
+   * membership change.
+   */
   campaign(): void {
     this.#raft.step(newMessage(MessageType.Hup, this.#raft.id, this.#raft.id));
   }
@@ -185,7 +196,10 @@ export class RawNode {
     return this.#propose([{ type: EntryType.Normal, data }]);
   }
 
-  /** Proposes several normal entries, all or none, which travel in one message if they fit. */
+  /**
+   * Proposes several normal entries, which are all accepted or all dropped. They are replicated in
+   * one message if they fit.
+   */
   proposeBatch(data: readonly Uint8Array[]): ProposeResult {
     assert(data.length > 0, "a batch has at least one entry");
     const proposals = new Array<Proposal>(data.length);
@@ -194,8 +208,8 @@ export class RawNode {
   }
 
   /**
-   * Proposes a membership change. A refused change leaves an empty entry in the log, be it refused here
-   * or by the leader to which it was forwarded.
+   * Proposes a membership change. If the leader rejects it, whether proposed locally or forwarded,
+   * an empty entry is appended in its place.
    */
   proposeConfChange(change: AnyConfChange): ProposeResult {
     const type = change.kind === "v1" ? EntryType.ConfChange : EntryType.ConfChangeV2;
@@ -224,9 +238,10 @@ export class RawNode {
   }
 
   /**
-   * To be called with the index of each committed membership change when it is applied (unless the
-   * application vetoes it, which must then happen on every replica). Returns the configuration as of
-   * that index. Throws ConfChangeError if the present one does not allow it.
+   * Applies a committed membership change and returns the configuration as of `index`.
+   *
+   * Call this for every such entry when it is applied. An application may skip a change, but must
+   * then skip it on every replica. Throws `ConfChangeError` if the change is invalid.
    */
   applyConfChange(change: AnyConfChange, index: LogIndex): ConfState {
     wake(this.#raft);
@@ -234,8 +249,8 @@ export class RawNode {
   }
 
   /**
-   * Takes a message from a peer or one of our own storage threads. A message must not be changed
-   * afterwards. Peers must have been authenticated: what they say about terms is believed.
+   * Processes a message from a peer or a local storage thread. The caller must not modify the
+   * message afterwards. Peers must be authenticated, because their terms are trusted.
    */
   step(message: Message): StepError | null {
     if (!isLocalTarget(message.from)) {
@@ -250,9 +265,12 @@ export class RawNode {
   }
 
   /**
-   * Asks for a read index. It comes as a ReadState with the same `context` (a positive number). It never
-   * comes if a message is lost or leadership changes, so the caller needs a deadline. Returns false if it
-   * certainly won't come: there is no leader, or too many reads wait.
+   * Requests a ReadIndex. The result arrives as a `ReadState` with the same `context`, which must
+   * be positive.
+   *
+   * No result arrives if a message is lost or the leader changes, so the caller needs a deadline.
+   * Returns false if the request was not started because there is no leader or too many reads are
+   * pending.
    */
   readIndex(context: number): boolean {
     const raft = this.#raft;
@@ -270,22 +288,22 @@ export class RawNode {
     this.#raft.step(newMessage(MessageType.Unreachable, this.#raft.id, id));
   }
 
-  /** Reports the end of the transfer of a snapshot to `id`; needed after every Snapshot message. */
+  /** Reports whether a snapshot reached `id`. Must be called after every Snapshot message. */
   reportSnapshot(id: ReplicaId, delivered: boolean): void {
     const message = newMessage(MessageType.SnapshotStatus, this.#raft.id, id);
     message.reject = !delivered;
     this.#raft.step(message);
   }
 
-  /** Asks the leader, us or another, to hand over to `target`. */
+  /** Asks the current leader, local or remote, to transfer leadership to `target`. */
   transferLeader(target: ReplicaId): void {
     this.#raft.step(newMessage(MessageType.TransferLeader, this.#raft.id, target));
   }
 
   /**
-   * Makes a follower forget its leader, so that it votes for other replicas within its election timeout.
-   * For an application that knows that the leader is gone, say after quiescence. Ignored with lease-based
-   * reads.
+   * Makes a follower forget its leader, so that it can grant votes before its election timeout
+   * expires. Use this when the leader is known to be down, for example after quiescence. Ignored
+   * with lease-based reads.
    */
   forgetLeader(): void {
     this.#raft.step(newMessage(MessageType.ForgetLeader, this.#raft.id, this.#raft.id));
@@ -300,7 +318,7 @@ export class RawNode {
     return statusOf(this.#raft);
   }
 
-  /** Whether `ready()` would carry anything. */
+  /** Returns true if `ready()` has any work to return. */
   hasReady(): boolean {
     const raft = this.#raft;
     return raft.messages.length > 0 || raft.messagesAfterAppend.length > 0 ||
@@ -319,7 +337,7 @@ export class RawNode {
       raft.vote !== this.#toldVote;
   }
 
-  /** Hands out all pending work, which the caller must do as the contract of {@linkcode Ready} says. */
+  /** Returns all pending work. The caller must process it as described in {@linkcode Ready}. */
   ready(): Ready {
     assert(this.#stepsOnAdvance === null, "the last Ready was not followed by advance()");
     const raft = this.#raft;
@@ -367,7 +385,7 @@ export class RawNode {
     };
   }
 
-  /** Notes that all that is pending was handed out. */
+  /** Records that all pending work has been returned to the caller. */
   #accept(committedEntries: readonly Entry[]): void {
     const raft = this.#raft;
     this.#toldLeader = raft.leader;
@@ -385,7 +403,7 @@ export class RawNode {
     }
   }
 
-  /** Synchronous mode only: the last Ready was handled, entries applied included. */
+  /** Reports that the last `Ready` is fully processed and applied. Synchronous mode only. */
   advance(): void {
     assert(!this.#async, "with asynchronous storage writes the responses take advance()'s place");
     const steps = this.#stepsOnAdvance;

@@ -1,16 +1,19 @@
-// The leader's view of one replica: how far its log matches, what to send next, and whether it may.
-// A small state machine; the transitions that depend on the leader's log live in replication.ts.
-// Source: Raft §5.3 (nextIndex, matchIndex), with etcd-raft's probe/replicate/snapshot states.
+// Replication progress of one replica as tracked by the leader: how far its log matches, which
+// entry to send next, and whether sending is paused.
+//
+// State transitions that depend on the leader's log are in `replication.ts`.
+//
+// Source: Raft §5.3 (nextIndex, matchIndex), with etcd-raft's Probe, Replicate and Snapshot states.
 
 import type { LogIndex, ReplicaId } from "../base/ids.ts";
 import { Inflights } from "./inflights.ts";
 
 export enum ProgressState {
-  /** One append at a time, to find where the logs meet. */
+  /** The leader sends one append at a time to find the last matching entry. */
   Probe = 0,
-  /** Appends are sent optimistically within the in-flight window. */
+  /** The leader pipelines appends within the in-flight window. */
   Replicate = 1,
-  /** Nothing is sent until a snapshot was applied. */
+  /** The leader sends no appends until the snapshot transfer finishes. */
   Snapshot = 2,
 }
 
@@ -18,20 +21,20 @@ export class Progress {
   readonly id: ReplicaId;
   /** Highest index known to match the leader's log, durable on the replica. */
   match: LogIndex = 0;
-  /** Next index to send; what lies between is in flight. *Invariant:* match < next. */
+  /** Next index to send. Entries in (match, next) may be in flight. *Invariant:* match < next. */
   next: LogIndex;
   /** Highest commit index sent so far, in an append or a heartbeat. */
   sentCommit: LogIndex = 0;
   state: ProgressState = ProgressState.Probe;
-  /** In `Snapshot`: index of the snapshot that was sent, else 0. */
+  /** Index of the snapshot being sent in the `Snapshot` state, otherwise 0. */
   pendingSnapshot: LogIndex = 0;
-  /** Whether anything came from the replica since the last quorum check. */
+  /** Whether the replica has responded since the last quorum check. */
   recentActive = false;
-  /** Set after a probe and when the window is full; lifted by answers and heartbeat answers. */
+  /** Set after a probe or when the window is full. Cleared by an append or heartbeat response. */
   appendPaused = false;
   inflights: Inflights;
   isLearner: boolean;
-  /** Highest read sequence of this term for which the replica has confirmed our leadership. */
+  /** Highest read sequence number that the replica has acknowledged in this term. */
   readAck = 0;
 
   constructor(id: ReplicaId, next: LogIndex, isLearner: boolean, inflights: Inflights) {
@@ -41,7 +44,7 @@ export class Progress {
     this.inflights = inflights;
   }
 
-  /** A copy that shares the in-flight window, for a configuration in the making. */
+  /** Returns a copy that shares the in-flight window, for computing a new configuration. */
   clone(): Progress {
     const copy = new Progress(this.id, this.next, this.isLearner, this.inflights);
     copy.match = this.match;
@@ -61,7 +64,7 @@ export class Progress {
     this.inflights.reset();
   }
 
-  /** Probes from match + 1 on, or from a snapshot that was delivered meanwhile. */
+  /** Starts probing after `match`, or after the delivered snapshot if its index is higher. */
   becomeProbe(): void {
     const delivered = this.state === ProgressState.Snapshot ? this.pendingSnapshot : 0;
     this.#enter(ProgressState.Probe);
@@ -81,26 +84,26 @@ export class Progress {
     this.sentCommit = index;
   }
 
-  /** Notes that an append with this many entries, from `next` on, was sent. */
+  /** Records that an append with `count` entries starting at `next` was sent. */
   sentEntries(count: number, sizeBytes: number): void {
     if (this.state === ProgressState.Replicate) {
       if (count > 0) {
         this.next += count;
         this.inflights.add(this.next - 1, sizeBytes);
       }
-      // With a full window even an empty append is a probe: the next one waits for an answer.
+      // With a full window, even an empty append acts as a probe, so wait for its response.
       this.appendPaused = this.inflights.full();
     } else if (count > 0) {
       this.appendPaused = true;
     }
   }
 
-  /** Whether sending `commit` now can advance the replica's commit index. */
+  /** Returns true if sending `commit` now can advance the replica's commit index. */
   canBumpCommit(commit: LogIndex): boolean {
     return commit > this.sentCommit && this.sentCommit < this.next - 1;
   }
 
-  /** Takes an acknowledgement up to `index`; false if it says nothing new. */
+  /** Records an acknowledgement up to `index`. Returns false if `match` did not advance. */
   maybeUpdate(index: LogIndex): boolean {
     if (index <= this.match) return false;
     this.match = index;
@@ -110,8 +113,8 @@ export class Progress {
   }
 
   /**
-   * Takes the rejection of an append anchored at `rejected`; `hint` is where the logs may meet.
-   * False if the rejection is stale (duplicated or reordered).
+   * Handles the rejection of an append whose previous index was `rejected`. `hint` is the highest
+   * index that may match. Returns false if the rejection is stale (duplicated or reordered).
    */
   maybeDecrease(rejected: LogIndex, hint: LogIndex): boolean {
     if (this.state === ProgressState.Replicate) {
@@ -120,7 +123,7 @@ export class Progress {
       this.sentCommit = Math.min(this.sentCommit, this.next - 1);
       return true;
     }
-    // A replica that is not replicating gets one append at a time, so only its answer can count.
+    // Only one probe is outstanding at a time, so any other rejection is stale.
     if (this.next - 1 !== rejected) return false;
     this.next = Math.max(Math.min(rejected, hint + 1), this.match + 1);
     this.sentCommit = Math.min(this.sentCommit, this.next - 1);
@@ -128,7 +131,7 @@ export class Progress {
     return true;
   }
 
-  /** Whether no append may be sent. */
+  /** Returns true if no append may be sent. */
   paused(): boolean {
     return this.state === ProgressState.Snapshot || this.appendPaused;
   }

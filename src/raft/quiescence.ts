@@ -1,16 +1,20 @@
-// Quiescence: a group whose replicas lack nothing stops its clocks until something wakes it, so that
-// idle groups cost nothing. It must never put a replica to sleep that lacks anything. No safety rests on
-// it: a sleeping leader still needs its quorum for every read and write.
-// Source: CockroachDB's quiescence and TiKV's hibernating regions; the conditions are RULES 12.
+// Raft quiescence: an idle group stops ticking and sending heartbeats until new input arrives.
+//
+// A replica quiesces only if its log matches the leader's and is fully durable, committed and
+// applied (invariant: safe-quiescence). Safety does not depend on quiescence, because the leader
+// still needs a quorum for every read and write.
+//
+// Source: CockroachDB's quiescence and TiKV's hibernate regions.
 
 import { handleHeartbeat, hearLeader } from "./follower.ts";
 import type { Raft } from "./raft.ts";
 import { type Message, MessageType, newMessage, NONE, Role } from "./types.ts";
 
 /**
- * Puts the whole group to sleep if we lead it, every replica in the configuration is there and has all of
- * our log, and nothing is pending here. Otherwise returns false and changes nothing. The caller makes sure
- * that its links to all members work, and wakes the group when one of them breaks.
+ * Quiesces the group if this replica is the leader, every member is active and up to date, and
+ * nothing is pending. Otherwise returns false with no effect.
+ *
+ * The caller must be connected to all members, and must wake the group when a link fails.
  */
 export function quiesce(raft: Raft): boolean {
   if (!mayQuiesce(raft)) return false;
@@ -32,7 +36,7 @@ export function quiesce(raft: Raft): boolean {
 function mayQuiesce(raft: Raft): boolean {
   if (raft.role !== Role.Leader || raft.leadTransferee !== NONE) return false;
   if (raft.reads.length > 0 || raft.tracker.config.outgoing.length > 0) return false;
-  // Having applied everything includes every membership change in the log.
+  // A fully applied log also rules out a pending membership change.
   if (!isSettled(raft)) return false;
   const last = raft.log.lastIndex();
   return raft.tracker.members.every((progress) =>
@@ -40,7 +44,7 @@ function mayQuiesce(raft: Raft): boolean {
   );
 }
 
-/** Whether all of our log is durable, committed and applied. */
+/** Returns true if the entire log is durable, committed and applied. */
 function isSettled(raft: Raft): boolean {
   const { log } = raft;
   const last = log.lastIndex();
@@ -48,7 +52,10 @@ function isSettled(raft: Raft): boolean {
     log.unstable.length === 0;
 }
 
-/** A follower sleeps if its log ends where its leader's does; else it answers, which wakes the leader. */
+/**
+ * Quiesces a follower whose log is fully applied and ends at the leader's last entry. Any other
+ * follower sends a heartbeat response, which wakes the leader.
+ */
 export function handleQuiesce(raft: Raft, message: Message): void {
   hearLeader(raft, message.from);
   const { log } = raft;
@@ -59,7 +66,10 @@ export function handleQuiesce(raft: Raft, message: Message): void {
   } else handleHeartbeat(raft, message);
 }
 
-/** Whether `message` ends the sleep: every one from another replica does, and every local request. */
+/**
+ * Returns true if `message` unquiesces the replica. Every message does, except Quiesce and local
+ * storage acknowledgements.
+ */
 export function isWaking(raft: Raft, message: Message): boolean {
   switch (message.type) {
     case MessageType.Quiesce:
@@ -67,12 +77,15 @@ export function isWaking(raft: Raft, message: Message): boolean {
     case MessageType.StorageApplyResponse:
       return false;
     default:
-      // An answer from our own log ends work that began before the sleep.
+      // The leader's own append acknowledgement only completes work from before quiescence.
       return message.from !== raft.id || message.type !== MessageType.AppendResponse;
   }
 }
 
-/** Ends the sleep. A leader sends heartbeats at its next tick, and counts the answers from now on. */
+/**
+ * Unquiesces the replica. A leader sends heartbeats on its next tick and restarts the CheckQuorum
+ * interval.
+ */
 export function wake(raft: Raft): void {
   if (!raft.quiescent) return;
   raft.quiescent = false;
@@ -81,7 +94,10 @@ export function wake(raft: Raft): void {
   raft.heartbeatElapsed = raft.config.heartbeatTicks;
 }
 
-/** Wakes the leader of a follower that woke without it: else the follower would miss its heartbeats. */
+/**
+ * Wakes the leader after a follower has woken alone. Otherwise the follower would time out waiting
+ * for heartbeats.
+ */
 export function greetLeader(raft: Raft): void {
   if (raft.role !== Role.Follower || raft.leader === NONE || raft.leader === raft.id) return;
   raft.send(newMessage(MessageType.HeartbeatResponse, raft.leader, raft.id));

@@ -1,13 +1,14 @@
-// Majorities and joint majorities: which index is committed, which vote is won.
-// Pure arithmetic over sorted id lists; knows nothing of roles or messages.
-// Source: Raft dissertation §4.3 (joint consensus); the empty majority agrees to everything.
+// Quorum arithmetic: computes the commit index and vote result for majority and joint
+// configurations. All functions are pure. An empty majority agrees to everything.
+//
+// Source: Raft dissertation §4.3 (joint consensus).
 
 import type { LogIndex, ReplicaId } from "../base/ids.ts";
 
-/** The voters of one majority, ascending, without repetition. */
+/** Voter IDs of one majority, sorted and unique. */
 export type MajorityConfig = readonly ReplicaId[];
 
-/** Two majorities that must agree; the second is empty unless the configuration is joint. */
+/** Two majorities that must both agree. `outgoing` is empty unless the configuration is joint. */
 export interface JointConfig {
   readonly incoming: MajorityConfig;
   readonly outgoing: MajorityConfig;
@@ -20,18 +21,18 @@ export enum VoteResult {
   Won = 3,
 }
 
-/** Votes that a majority of `n` takes. */
+/** Returns the quorum size for `n` voters. */
 function majoritySize(n: number): number {
   return (n >> 1) + 1;
 }
 
 /**
- * The highest index that a majority has reached, given what each voter has (0 for "unknown").
- * Sorts `indexes[0, count)` in place. Infinity for the empty majority.
+ * Returns the highest index that a majority has reached, given each voter's index (0 if unknown).
+ * Sorts `indexes[0, count)` in place. Returns `Infinity` for an empty majority.
  */
 export function majorityIndex(indexes: LogIndex[], count: number): LogIndex {
   if (count === 0) return Infinity;
-  // Insertion sort: groups are of 3, 5 or 7, and no allocation or comparator call is wanted here.
+  // Groups have 3, 5 or 7 voters, and insertion sort avoids allocations and comparator calls.
   for (let i = 1; i < count; i++) {
     const value = indexes[i];
     let j = i - 1;
@@ -44,7 +45,7 @@ export function majorityIndex(indexes: LogIndex[], count: number): LogIndex {
   return indexes[count - majoritySize(count)];
 }
 
-/** The index committed by a single majority; `acked` returns undefined for "unknown". */
+/** Returns the index committed by one majority. `acked` returns undefined if unknown. */
 export function majorityCommittedIndex(
   config: MajorityConfig,
   acked: (id: ReplicaId) => LogIndex | undefined,
@@ -52,7 +53,7 @@ export function majorityCommittedIndex(
   return majorityIndex(config.map((id) => acked(id) ?? 0), config.length);
 }
 
-/** The index committed by both majorities. */
+/** Returns the index committed by both majorities. */
 export function jointCommittedIndex(
   config: JointConfig,
   acked: (id: ReplicaId) => LogIndex | undefined,
@@ -63,7 +64,7 @@ export function jointCommittedIndex(
   );
 }
 
-/** The state of a vote among one majority; ids missing from `votes` have not voted yet. */
+/** Returns the vote result for one majority. IDs missing from `votes` have not voted yet. */
 export function majorityVoteResult(
   config: MajorityConfig,
   votes: ReadonlyMap<ReplicaId, boolean>,
@@ -81,7 +82,7 @@ export function majorityVoteResult(
   return granted + missing >= needed ? VoteResult.Pending : VoteResult.Lost;
 }
 
-/** The state of a vote that both majorities have to grant. */
+/** Returns the result of a vote that both majorities must grant. */
 export function jointVoteResult(
   config: JointConfig,
   votes: ReadonlyMap<ReplicaId, boolean>,
@@ -93,7 +94,7 @@ export function jointVoteResult(
   return VoteResult.Pending;
 }
 
-/** All voters of both majorities, ascending, without repetition. */
+/** Returns the voter IDs of both majorities, sorted and unique. */
 export function jointIds(config: JointConfig): ReplicaId[] {
   const ids = new Set<ReplicaId>([...config.incoming, ...config.outgoing]);
   return [...ids].sort((a, b) => a - b);

@@ -1,7 +1,12 @@
-// One replica's consensus state and the transitions between roles. Input comes in through `step` and
-// `tick`, output gathers in `messages`, `messagesAfterAppend`, `readStates` and the log.
-// No I/O, no clock, no randomness of its own. Internal to src/raft: others use RawNode.
-// Source: Raft §5; PreVote and CheckQuorum from the dissertation §6.2, §9.6; semantics of etcd-raft.
+// The Raft state machine of one replica: its term, vote and role, and the transitions between
+// roles.
+//
+// Input arrives through `step` and `tick`. Output accumulates in `messages`, `messagesAfterAppend`,
+// `readStates` and the log. The class performs no I/O and reads no clock, and randomness is
+// injected. Code outside `src/raft` uses `RawNode` instead.
+//
+// Source: Raft §5; dissertation §6.2 (CheckQuorum) and §9.6 (PreVote). The semantics follow
+// etcd-raft.
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex, ReplicaId, Term } from "../base/ids.ts";
@@ -33,7 +38,7 @@ export class Raft {
   readonly id: ReplicaId;
   readonly config: ResolvedConfig;
   readonly log: RaftLog;
-  /** Progress is only meaningful on a leader; the configuration is everywhere. */
+  /** Active configuration and per-replica progress. Progress is meaningful only on a leader. */
   readonly tracker: Tracker;
   readonly reads = new ReadQueue();
 
@@ -41,31 +46,37 @@ export class Raft {
   vote: ReplicaId = NONE;
   role: Role = Role.Follower;
   leader: ReplicaId = NONE;
-  /** Target of a transfer under way; meanwhile proposals are dropped. */
+  /** Target of the leadership transfer in progress, or `NONE`. A transfer blocks proposals. */
   leadTransferee: ReplicaId = NONE;
   /**
-   * *Invariant on a leader:* no membership change is in the log beyond this index. A new one is
-   * accepted only when everything up to here is applied.
+   * Upper bound on the index of the last membership change in a leader's log. The leader accepts a
+   * new change only after it has applied this index.
    */
   pendingConfIndex: LogIndex = 0;
-  /** Index of the last snapshot taken from a leader: changes up to there are in its configuration. */
+  /** Index of the last snapshot received. Its configuration includes all earlier changes. */
   snapshotConfIndex: LogIndex = 0;
-  /** The membership before that snapshot, kept until it is installed: for entries still being applied. */
+  /**
+   * Membership from before that snapshot. It is retained until the snapshot is installed, for
+   * earlier entries that are still being applied.
+   */
   supersededMembership: Membership | null = null;
-  /** Data bytes of our uncommitted entries; may be below the truth, never above. */
+  /** Payload size of the uncommitted entries. May be an underestimate, never an overestimate. */
   uncommittedBytes = 0;
-  /** Asleep: no ticks are wanted until something wakes us (quiescence.ts). */
+  /** Whether the replica is quiesced and must not be ticked. See `quiescence.ts`. */
   quiescent = false;
 
-  /** Ticks since the last election timeout (leader) or the leader's last message (others). */
+  /**
+   * Ticks since the last election timeout on a leader, or since the leader's last message on other
+   * replicas.
+   */
   electionElapsed = 0;
   heartbeatElapsed = 0;
-  /** In [electionTicks, 2 * electionTicks), drawn anew with each change of term or role. */
+  /** Election timeout in [electionTicks, 2 * electionTicks). Redrawn by each `reset`. */
   randomizedElectionTicks = 0;
 
-  /** To be sent at once; never to ourselves. */
+  /** Messages that can be sent immediately. They are never addressed to this replica. */
   messages: Message[] = [];
-  /** To be sent when all that is unstable now is durable. May be to ourselves. */
+  /** Messages to send once the current unstable state is durable, possibly to this replica. */
   messagesAfterAppend: Message[] = [];
   readStates: ReadState[] = [];
 
@@ -82,8 +93,8 @@ export class Raft {
 
     this.term = hardState.term;
     this.vote = hardState.vote;
-    // Snapshots and state machines hold committed entries only, and either may be on disk before the
-    // commit index is.
+    // Snapshots and the state machine contain only committed entries, and either may reach the disk
+    // before the commit index does.
     const commit = Math.max(hardState.commit, this.log.committed, this.config.applied);
     assert(
       commit <= this.log.lastIndex(),
@@ -95,8 +106,8 @@ export class Raft {
   }
 
   /**
-   * Queues a message and fills in its term. In an election the caller has set the term. A proposal or a
-   * ReadIndex has none, because the leader handles it like one of its own.
+   * Queues a message and fills in its term. The caller sets the term of election messages. Propose
+   * and ReadIndex messages have no term, because the leader treats them as local.
    */
   send(message: Message): void {
     if (message.from === NONE) message.from = this.id;
@@ -115,8 +126,8 @@ export class Raft {
         assert(message.term === 0, "the term is filled in when a message is sent");
         message.term = this.term;
     }
-    // A vote or an acknowledgement must not leave before the state that it rests on is durable (§3.8 of
-    // the dissertation). Rejections wait as well: they may rest on unsynced state, too.
+    // A vote or acknowledgement must not be sent until the state that it depends on is durable
+    // (dissertation §3.8). Rejections wait too, because they may also depend on unsynced state.
     switch (message.type) {
       case MessageType.AppendResponse:
       case MessageType.VoteResponse:
@@ -129,7 +140,7 @@ export class Raft {
     }
   }
 
-  /** Starts a term, or a role within one, from scratch. */
+  /** Resets the volatile state for a new term, or for a new role in the same term. */
   reset(term: Term): void {
     assert(term >= this.term, "terms never run back");
     if (term !== this.term) {
@@ -167,7 +178,7 @@ export class Raft {
     this.role = Role.Candidate;
   }
 
-  /** Changes neither term nor vote. */
+  /** Becomes a pre-candidate without changing the term or vote. */
   becomePreCandidate(): void {
     assert(this.role !== Role.Leader, "a leader never becomes a pre-candidate");
     this.tracker.resetVotes();
@@ -184,21 +195,21 @@ export class Raft {
     assert(self !== undefined, "a leader is elected from among the members");
     self.becomeReplicate();
     self.recentActive = true;
-    // The entries that we found may hold a membership change, so we accept no other until all of them are
-    // applied. Scanning for one would cost more.
+    // Inherited entries may contain a membership change, so reject new changes until all of them
+    // are applied. This is cheaper than scanning the log.
     this.pendingConfIndex = this.log.lastIndex();
-    // Raft §8: an entry of our own term, to learn what is committed.
+    // Committing an empty entry in the new term establishes the commit index (Raft §8).
     const accepted = appendToOwnLog(this, [{ type: EntryType.Normal, data: NO_DATA }]);
     assert(accepted, "an empty entry is never refused");
   }
 
-  /** Whether we may campaign: a voter, as far as we know, with no snapshot to install. */
+  /** Returns true if this replica may campaign: it is a voter and has no snapshot to install. */
   promotable(): boolean {
     const self = this.tracker.progress(this.id);
     return self !== undefined && !self.isLearner && this.log.unstable.snapshot === null;
   }
 
-  /** One step of logical time. */
+  /** Advances logical time by one tick. */
   tick(): void {
     assert(!this.quiescent, "a sleeping group has no clock");
     this.electionElapsed++;
@@ -213,7 +224,7 @@ export class Raft {
     if (this.electionElapsed >= this.config.electionTicks) {
       this.electionElapsed = 0;
       if (this.config.checkQuorum) this.#stepLocal(MessageType.CheckQuorum);
-      // A transfer that takes longer than an election has failed (dissertation §3.10).
+      // Abort a transfer that takes longer than an election timeout (dissertation §3.10).
       endTransfer(this);
     }
     if (this.role === Role.Leader && this.heartbeatElapsed >= this.config.heartbeatTicks) {
@@ -226,11 +237,12 @@ export class Raft {
     this.step(newMessage(type, this.id, this.id));
   }
 
-  /** Takes one input. The message must not be changed by the caller afterwards. */
+  /** Processes one message. The caller must not modify the message afterwards. */
   step(message: Message): StepError | null {
     if (this.quiescent && isWaking(this, message)) {
       wake(this);
-      // Our leader may sleep on: this message, perhaps a late one, has reached only us.
+      // The leader may still be quiesced, because this message (possibly delayed) came from another
+      // replica.
       if (message.from !== this.leader && message.from !== this.id) greetLeader(this);
     }
     if (message.term > this.term) {
@@ -269,17 +281,21 @@ export class Raft {
     }
   }
 
-  /** Moves to the message's higher term if it is of a kind to do so; false to ignore the message. */
+  /**
+   * Moves to the message's higher term if its type requires that. Returns false if the message must
+   * be ignored.
+   */
   #acceptHigherTerm(message: Message): boolean {
     const { type } = message;
     if (type === MessageType.Vote || type === MessageType.PreVote) {
       const inLease = this.config.checkQuorum && this.leader !== NONE &&
         this.electionElapsed < this.config.electionTicks;
-      // For the minimum election timeout after a leader's message, elections are ignored (Raft §6).
+      // Ignore vote requests for the minimum election timeout after hearing from a leader (Raft
+      // §6).
       if (inLease && message.context !== CONTEXT_TRANSFER) return false;
     }
     if (type === MessageType.PreVote) return true;
-    // A granted pre-vote carries the term that we would campaign for; we enter it only if we win.
+    // A granted pre-vote carries the next term, which is entered only after winning the round.
     if (type === MessageType.PreVoteResponse && !message.reject) return true;
     const fromLeader = type === MessageType.Append || type === MessageType.Heartbeat ||
       type === MessageType.Snapshot || type === MessageType.Quiesce;
@@ -295,18 +311,19 @@ export class Raft {
       (type === MessageType.Heartbeat || type === MessageType.Append ||
         type === MessageType.Quiesce)
     ) {
-      // With either option that leader would not learn our higher term from a campaign: requests for votes
-      // are ignored while it is in touch with a quorum. So we answer, and it steps down.
+      // With either option, a campaign would not tell the stale leader about the higher term,
+      // because vote requests are ignored while it reaches a quorum. Respond so that it steps down.
       this.send(newMessage(MessageType.AppendResponse, message.from, this.id));
     } else if (type === MessageType.PreVote) {
-      // Tell a pre-candidate that its term is too low; else two of them may wait for each other for ever.
+      // Tell the pre-candidate that its term is stale. Otherwise two pre-candidates could deadlock.
       const response = newMessage(MessageType.PreVoteResponse, message.from, this.id);
       response.term = this.term;
       response.reject = true;
       this.send(response);
     } else if (type === MessageType.StorageAppendResponse) {
-      // Entries of a later term may have replaced these, and their write may still be under way (ABA). So
-      // these don't count as stable. A snapshot holds committed state, which is valid in any term.
+      // Entries from a later term may have replaced these, and that write may still be in flight
+      // (the ABA problem), so the entries are not marked stable. A snapshot contains committed
+      // state and is valid in any term.
       this.#snapshotInstalled(message);
     }
   }
@@ -323,7 +340,7 @@ export class Raft {
     const { entries } = message;
     if (entries.length === 0) return;
     applied(this, entries[entries.length - 1].index, entriesSizeBytes(entries));
-    // May underestimate what is uncommitted, never overestimate it.
+    // This may underestimate the uncommitted size, but never overestimates it.
     this.uncommittedBytes = Math.max(0, this.uncommittedBytes - payloadSizeBytes(entries));
   }
 }

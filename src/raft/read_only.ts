@@ -1,8 +1,14 @@
-// Linearizable reads without log entries: ReadIndex on the leader, forwarded from followers.
-// Never serves a read before the leader has committed in its term, nor (in safe mode) before a quorum
-// has confirmed the leadership after the read arrived.
-// Source: Raft dissertation §6.4. Confirmations are cumulative: each heartbeat round carries a
-// sequence number, and an answer to round n vouches for every read queued up to n.
+// ReadIndex: linearizable reads that do not append to the log. Followers forward requests to the
+// leader.
+//
+// 1. The leader waits until it has committed an entry in its own term.
+// 2. It records its commit index and broadcasts a heartbeat with a new sequence number.
+// 3. Once a quorum acknowledges that number, it returns the recorded index. Lease-based mode skips
+//    this confirmation.
+//
+// Acknowledgements are cumulative: a response to round n confirms every read queued up to round n.
+//
+// Source: Raft dissertation §6.4.
 
 import type { LogIndex, ReplicaId } from "../base/ids.ts";
 import type { Raft } from "./raft.ts";
@@ -24,9 +30,9 @@ interface PostponedRead {
   readonly context: number;
 }
 
-/** The reads that wait at the leader, oldest first. Emptied whenever the term or the role changes. */
+/** Pending reads on the leader, oldest first. Cleared whenever the term or role changes. */
 export class ReadQueue {
-  /** Sequence of the newest heartbeat round that confirms reads; starts anew with each term. */
+  /** Sequence number of the latest heartbeat round for reads. Restarts in each term. */
   sequence = 0;
   pending: PendingRead[] = [];
   postponed: PostponedRead[] = [];
@@ -42,7 +48,7 @@ export class ReadQueue {
   }
 }
 
-/** A leader takes a read, its own or a forwarded one. False if too many are waiting. */
+/** Accepts a local or forwarded read on the leader. Returns false if too many are pending. */
 export function leaderRead(raft: Raft, from: ReplicaId, context: number): boolean {
   if (raft.reads.length >= raft.config.maxPendingReads) return false;
   if (!committedInTerm(raft)) {
@@ -53,7 +59,7 @@ export function leaderRead(raft: Raft, from: ReplicaId, context: number): boolea
   return true;
 }
 
-/** To be called when the commit index moved: reads that waited for the term's first commit go on. */
+/** Starts the reads that waited for the term's first commit. Call after each commit. */
 export function releasePostponedReads(raft: Raft): void {
   if (raft.reads.postponed.length === 0 || !committedInTerm(raft)) return;
   const postponed = raft.reads.postponed;
@@ -61,7 +67,7 @@ export function releasePostponedReads(raft: Raft): void {
   for (const { from, context } of postponed) startRead(raft, from, context);
 }
 
-/** Takes a follower's confirmation of all rounds up to `sequence`. */
+/** Records a follower's acknowledgement of all rounds up to `sequence`. */
 export function acknowledgeReads(raft: Raft, from: ReplicaId, sequence: number): void {
   const progress = raft.tracker.progress(from);
   if (progress === undefined || sequence <= progress.readAck) return;
@@ -69,7 +75,7 @@ export function acknowledgeReads(raft: Raft, from: ReplicaId, sequence: number):
   answerConfirmedReads(raft);
 }
 
-/** Answers the reads that a quorum of the present configuration has confirmed. */
+/** Completes the reads that a quorum of the current configuration has confirmed. */
 export function answerConfirmedReads(raft: Raft): void {
   const pending = raft.reads.pending;
   if (pending.length === 0) return;
@@ -82,7 +88,7 @@ export function answerConfirmedReads(raft: Raft): void {
   if (done > 0) raft.reads.pending = pending.slice(done);
 }
 
-/** A follower hears from its leader that one of its reads may go on. */
+/** Records the leader's response to a read that this follower forwarded. */
 export function handleReadIndexResponse(raft: Raft, message: Message): void {
   raft.readStates.push({ index: message.index, context: message.context });
 }
@@ -98,7 +104,7 @@ function startRead(raft: Raft, from: ReplicaId, context: number): void {
   const self = raft.tracker.progress(raft.id);
   if (self !== undefined) self.readAck = sequence;
   answerConfirmedReads(raft);
-  // A sole voter has confirmed itself already.
+  // A single voter has already confirmed the read and needs no heartbeat.
   if (raft.reads.pending.length > 0) bcastHeartbeat(raft);
 }
 
@@ -113,7 +119,10 @@ function answer(raft: Raft, from: ReplicaId, index: LogIndex, context: number): 
   raft.send(response);
 }
 
-/** Whether the leader has committed an entry of its own term, and so knows all that is committed. */
+/**
+ * Returns true if the leader has committed an entry in its term, which makes its commit index
+ * current.
+ */
 function committedInTerm(raft: Raft): boolean {
   return raft.log.term(raft.log.committed) === raft.term;
 }

@@ -1,5 +1,5 @@
-// Turning a replica's pending output into local work orders (asynchronous storage writes) or into the
-// steps that follow an advance. Builds messages only; what was handed out is RawNode's book-keeping.
+// Builds the local storage messages of a `Ready`: append and apply requests for asynchronous
+// storage writes, and their responses, which synchronous mode steps in `advance()`.
 
 import type { Raft } from "./raft.ts";
 import {
@@ -14,8 +14,8 @@ import {
 } from "./types.ts";
 
 /**
- * The order to make `entries`, `hardState` and `snapshot` durable, with all that may be said only
- * afterwards as its responses; null if there is nothing to write and nothing to say.
+ * Builds the request to persist `entries`, `hardState` and `snapshot`. Messages that must wait for
+ * durability are attached as its responses. Returns null if there is nothing to write or send.
  */
 export function storageAppend(
   raft: Raft,
@@ -33,20 +33,21 @@ export function storageAppend(
     order.vote = hardState.vote;
     order.commit = hardState.commit;
   }
-  // Our own acknowledgements come before the note that the entries are stable: while they are
-  // counted the terms of the entries are still at hand in the unstable log.
+  // Self-acknowledgements precede the stability notification, so that entry terms can still be read
+  // from the unstable log while the acknowledgements are counted.
   const done = storageAppendResponse(raft, snapshot);
   order.responses = done === null ? raft.messagesAfterAppend : [...raft.messagesAfterAppend, done];
   return order;
 }
 
 /**
- * What tells us that everything unstable now is durable; null if nothing is.
+ * Builds the response that marks the current unstable state as durable, or returns null if there is
+ * none.
  *
- * It carries our term, and is ignored if that has changed on its return, as the entries may have been
- * replaced with that write still under way (ABA). Therefore it is attached whenever there are unstable
- * entries, not just with those being written by this order: after a change of term, which always
- * orders a write, one comes that counts.
+ * The response carries the current term and is ignored if the term has changed on delivery, because
+ * the entries may have been replaced by a write that is still in flight (the ABA problem). It is
+ * therefore attached whenever unstable entries exist, even if this request writes none. A term
+ * change always causes a write, so a valid response eventually follows.
  */
 export function storageAppendResponse(raft: Raft, snapshot: Snapshot | null): Message | null {
   const { log } = raft;
@@ -61,7 +62,10 @@ export function storageAppendResponse(raft: Raft, snapshot: Snapshot | null): Me
   return done;
 }
 
-/** The order to apply committed entries. It and its response carry no term: they hold in any. */
+/**
+ * Builds the request to apply committed entries. The request and its response have no term, because
+ * committed entries are valid in every term.
+ */
 export function storageApply(raft: Raft, entries: readonly Entry[]): Message {
   const order = newMessage(MessageType.StorageApply, LOCAL_APPLY_THREAD, raft.id);
   order.entries = entries;
@@ -69,7 +73,7 @@ export function storageApply(raft: Raft, entries: readonly Entry[]): Message {
   return order;
 }
 
-/** What tells us that the entries were applied. */
+/** Builds the response that reports `entries` as applied. */
 export function storageApplyResponse(raft: Raft, entries: readonly Entry[]): Message {
   const done = newMessage(MessageType.StorageApplyResponse, raft.id, LOCAL_APPLY_THREAD);
   done.entries = entries;

@@ -1,6 +1,7 @@
-// What a leader sends to bring followers up to date (appends, snapshots, heartbeats), and how it handles
-// their answers. Never sends entries beyond a follower's in-flight window.
-// Source: Raft §5.3, §7; flow control as in etcd-raft.
+// Raft log replication on the leader: sends appends, snapshots and heartbeats, and handles append
+// responses. Entries are sent only within each follower's in-flight window.
+//
+// Source: Raft §5.3, §7. Flow control follows etcd-raft.
 
 import { assert } from "../base/assert.ts";
 import type { ReplicaId } from "../base/ids.ts";
@@ -11,7 +12,7 @@ import { payloadSizeBytes } from "./size.ts";
 import { UNKNOWN_TERM } from "./storage.ts";
 import { type Message, MessageType, newMessage, NO_ENTRIES } from "./types.ts";
 
-/** Sends each follower the entries that it lacks, or an empty append, as far as flow control allows. */
+/** Sends each follower its missing entries, or an empty append, subject to flow control. */
 export function bcastAppend(raft: Raft): void {
   const members = raft.tracker.members;
   for (let i = 0; i < members.length; i++) {
@@ -20,8 +21,9 @@ export function bcastAppend(raft: Raft): void {
 }
 
 /**
- * Sends one append, or a snapshot if the entries needed are compacted away. Sends nothing if flow control
- * forbids it, or if there are no entries and `evenIfEmpty` is false. Returns whether anything was sent.
+ * Sends one append, or a snapshot if the required entries are compacted. Sends nothing if the
+ * follower is paused, or if there are no entries and `evenIfEmpty` is false. Returns true if a
+ * message was sent.
  */
 export function maybeSendAppend(raft: Raft, progress: Progress, evenIfEmpty: boolean): boolean {
   if (progress.paused()) return false;
@@ -29,8 +31,8 @@ export function maybeSendAppend(raft: Raft, progress: Progress, evenIfEmpty: boo
   const prevTerm = raft.log.term(prevIndex);
   if (prevTerm === UNKNOWN_TERM) return maybeSendSnapshot(raft, progress);
 
-  // With a full window only empty appends go out. They are answered, which frees the window even if
-  // everything in it was lost.
+  // Only empty appends are sent while the window is full. Their responses free the window even if
+  // every in-flight append was lost.
   const entries = progress.state === ProgressState.Replicate && progress.inflights.full()
     ? NO_ENTRIES
     : raft.log.entriesFrom(progress.next, raft.config.maxMessageBytes);
@@ -49,7 +51,7 @@ export function maybeSendAppend(raft: Raft, progress: Progress, evenIfEmpty: boo
 }
 
 function maybeSendSnapshot(raft: Raft, progress: Progress): boolean {
-  // A replica that is not there has no use for a snapshot.
+  // Do not send a snapshot to an unresponsive replica.
   if (!progress.recentActive) return false;
   const snapshot = raft.log.snapshot(progress.id);
   if (snapshot === null) return false;
@@ -61,7 +63,7 @@ function maybeSendSnapshot(raft: Raft, progress: Progress): boolean {
   return true;
 }
 
-/** Sends each follower a heartbeat, whose answers also confirm the reads that wait. */
+/** Sends each follower a heartbeat. The responses also confirm pending reads. */
 export function bcastHeartbeat(raft: Raft): void {
   const context = raft.reads.pending.length > 0 ? raft.reads.sequence : 0;
   const members = raft.tracker.members;
@@ -69,7 +71,7 @@ export function bcastHeartbeat(raft: Raft): void {
     const progress = members[i];
     if (progress.id === raft.id) continue;
     const message = newMessage(MessageType.Heartbeat, progress.id, raft.id);
-    // Not beyond what is known to match: the follower's log may differ there.
+    // Cap the commit index at `match`, because later entries on the follower may differ.
     message.commit = Math.min(progress.match, raft.log.committed);
     message.context = context;
     raft.send(message);
@@ -77,14 +79,17 @@ export function bcastHeartbeat(raft: Raft): void {
   }
 }
 
-/** Commits what a quorum has, and returns whether that was anything new. Reads that waited for it go on. */
+/**
+ * Advances the commit index to the quorum's match index and starts any postponed reads. Returns
+ * true if the commit index advanced.
+ */
 export function maybeCommit(raft: Raft): boolean {
   if (!raft.log.maybeCommit(raft.tracker.committedIndex(), raft.term)) return false;
   releasePostponedReads(raft);
   return true;
 }
 
-/** Handles an answer to an append, a follower's or our own log's. */
+/** Handles an append response from a follower or from the leader's own storage. */
 export function handleAppendResponse(raft: Raft, progress: Progress, message: Message): void {
   progress.recentActive = true;
   if (message.reject) handleRejection(raft, progress, message);
@@ -92,9 +97,10 @@ export function handleAppendResponse(raft: Raft, progress: Progress, message: Me
 }
 
 /**
- * Goes back to where the logs may meet. The follower names the last index it has with a term no
- * higher than ours there; we skip what we have with a higher term still. So each round skips at
- * least a whole term (Raft §5.3, last paragraphs, from both sides).
+ * Backs up `next` after a rejected append. The follower's hint is its last entry whose term is no
+ * higher than the term in the append. The leader then skips its own entries with a higher term than
+ * the hint. Each round therefore skips at least one term. This applies the optimization at the end
+ * of Raft §5.3 on both sides.
  */
 function handleRejection(raft: Raft, progress: Progress, message: Message): void {
   const hint = message.logTerm > 0
@@ -107,7 +113,8 @@ function handleRejection(raft: Raft, progress: Progress, message: Message): void
 
 function handleAcknowledgement(raft: Raft, progress: Progress, message: Message): void {
   const news = progress.maybeUpdate(message.index);
-  // An old index is still of use from a probed follower: it says that the logs meet.
+  // In the Probe state, an acknowledgement of `match` is still useful: it shows that the logs
+  // match.
   const met = progress.match === message.index && progress.state === ProgressState.Probe;
   if (!news && !met) return;
 
@@ -116,7 +123,8 @@ function handleAcknowledgement(raft: Raft, progress: Progress, message: Message)
       progress.becomeReplicate();
       break;
     case ProgressState.Snapshot:
-      // It need not be the snapshot that we sent: appends can take over as soon as our log goes on from there.
+      // The follower may have installed a different snapshot. Appends can resume as soon as the
+      // leader's log contains the entry after `match`.
       if (progress.match + 1 >= raft.log.firstIndex()) {
         progress.becomeProbe();
         progress.becomeReplicate();
@@ -133,14 +141,14 @@ function handleAcknowledgement(raft: Raft, progress: Progress, message: Message)
     maybeSendAppend(raft, progress, true);
   }
   if (progress.id === raft.id) return;
-  // The window may have room for several messages now.
+  // The window may now have capacity for several messages.
   while (maybeSendAppend(raft, progress, false));
   if (progress.id === raft.leadTransferee && progress.match === raft.log.lastIndex()) {
     sendTimeoutNow(raft, progress.id);
   }
 }
 
-/** Tells the target of a transfer, which has all we have, to campaign at once. */
+/** Tells the up-to-date target of a leadership transfer to campaign immediately. */
 export function sendTimeoutNow(raft: Raft, to: ReplicaId): void {
   raft.send(newMessage(MessageType.TimeoutNow, to, raft.id));
 }

@@ -1,10 +1,11 @@
-// Sizes of entries, on which every byte limit of the core rests.
-// "Encoded size" is what the entry takes in etcd-raft's protocol buffer form, so that limits cut where
-// that implementation cuts; it is a measure for limits only, Pontoon's own formats are elsewhere.
+// Entry size calculations for the byte limits of the Raft core.
+//
+// The "encoded size" is the size of an entry in etcd-raft's protobuf encoding, so that limits split
+// batches at the same points as in etcd-raft. It is unrelated to Pontoon's disk and wire formats.
 
 import type { Entry } from "./types.ts";
 
-/** Bytes of an unsigned LEB128 number. */
+/** Returns the size of `value` as an unsigned LEB128 varint. */
 function varintBytes(value: number): number {
   if (value < 0x80) return 1;
   if (value < 0x4000) return 2;
@@ -16,8 +17,8 @@ function varintBytes(value: number): number {
 }
 
 /**
- * Encoded size of one entry: tag and type (2), tag and term, tag and index, and unless the data is
- * empty its tag, length and bytes.
+ * Returns the encoded size of an entry: the tagged type (2 bytes), term and index, plus the tag,
+ * length and bytes of any data.
  */
 export function entrySizeBytes(entry: Entry): number {
   const length = entry.data.length;
@@ -25,14 +26,14 @@ export function entrySizeBytes(entry: Entry): number {
   return length === 0 ? size : size + 1 + varintBytes(length) + length;
 }
 
-/** Sum of the entries' encoded sizes. */
+/** Returns the total encoded size of the entries. */
 export function entriesSizeBytes(entries: readonly Entry[]): number {
   let size = 0;
   for (let i = 0; i < entries.length; i++) size += entrySizeBytes(entries[i]);
   return size;
 }
 
-/** Sum of the entries' data sizes; a leader's first entry counts 0. */
+/** Returns the total size of the entries' data. A new leader's empty entry counts as 0. */
 export function payloadSizeBytes(entries: readonly Entry[]): number {
   let size = 0;
   for (let i = 0; i < entries.length; i++) size += entries[i].data.length;
@@ -40,8 +41,8 @@ export function payloadSizeBytes(entries: readonly Entry[]): number {
 }
 
 /**
- * End (exclusive) of the longest run of `entries` from `start` whose encoded size is within
- * `maxBytes`. At least one entry is taken if there is one, whatever its size.
+ * Returns the exclusive end of the longest prefix of `entries[start, end)` whose encoded size is at
+ * most `maxBytes`. The first entry is always included, regardless of its size.
  */
 export function limitedEnd(
   entries: readonly Entry[],

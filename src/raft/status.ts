@@ -1,4 +1,4 @@
-// A replica's state for operators and tests. A copy: reading or keeping it changes nothing.
+// Read-only copy of a Raft replica's state, for operators and tests.
 
 import type { LogIndex, ReplicaId, Term } from "../base/ids.ts";
 import type { Progress, ProgressState } from "./progress.ts";
@@ -9,18 +9,18 @@ import { Role } from "./types.ts";
 /** A leader's view of one replica. */
 export interface ProgressStatus {
   readonly id: ReplicaId;
-  /** Highest index known to be durable there and to match. */
+  /** Highest index known to match the leader's log and to be durable on the replica. */
   readonly match: LogIndex;
   readonly next: LogIndex;
   readonly state: ProgressState;
   readonly isLearner: boolean;
-  /** Whether it was heard of since the last quorum check. */
+  /** Whether the replica has responded since the last quorum check. */
   readonly recentActive: boolean;
-  /** Whether nothing is sent until it answers. */
+  /** Whether appends are paused until the replica responds. */
   readonly paused: boolean;
-  /** Index of the snapshot on its way, or 0. */
+  /** Index of the snapshot in flight, or 0. */
   readonly pendingSnapshot: LogIndex;
-  /** Appends on their way. */
+  /** Number of appends in flight. */
   readonly inflightMessages: number;
   readonly inflightFull: boolean;
 }
@@ -37,7 +37,7 @@ export interface Status {
   readonly firstIndex: LogIndex;
   readonly lastIndex: LogIndex;
   readonly config: Config;
-  /** Every replica in the configuration, ascending by id; empty unless we lead. */
+  /** Progress of every member, sorted by ID. Empty unless this replica is the leader. */
   readonly progress: readonly ProgressStatus[];
 }
 

@@ -1,36 +1,40 @@
-// What the core asks of stable storage. Reading only: the application writes, as each Ready says.
+// Read-only interface from the Raft core to stable storage. The application performs the writes
+// that each `Ready` requests.
 
 import type { LogIndex, ReplicaId, Term } from "../base/ids.ts";
 import type { ConfState, Entry, HardState, Snapshot } from "./types.ts";
 
-/** What `Storage.term` returns for an index whose term it does not know. */
+/** Value that `Storage.term` returns for an index outside the stored log. */
 export const UNKNOWN_TERM: Term = -1;
 
 /**
  * The durable part of a replica's log.
  *
- * *Contract:* `firstIndex() - 1` is the last index covered by the storage's snapshot (0 at the
- * start); `term(firstIndex() - 1)` is known. What a Ready's entries or snapshot order is visible
- * here before the core hears that they are durable, and never changes otherwise, except that
- * `firstIndex()` may grow by compaction up to the applied index.
+ * *Contract:* `firstIndex() - 1` is the last index covered by the stored snapshot (initially 0),
+ * and its term is known. The entries and snapshot of a `Ready` must be visible here before they are
+ * reported as durable. The only other permitted change is compaction, which may advance
+ * `firstIndex()` up to the applied index.
  */
 export interface Storage {
-  /** As it was when the replica last stopped. Read once. */
+  /** Returns the state persisted when the replica last stopped. Called once. */
   initialState(): { hardState: HardState; confState: ConfState };
   /**
-   * Entries `[lo, hi)`, cut so that their encoded size stays within `maxBytes` but never below one
-   * entry. null if `lo < firstIndex()`. `hi` is at most `lastIndex() + 1`. The result must not change
-   * later.
+   * Returns the entries in `[lo, hi)`, limited to an encoded size of `maxBytes` but at least one.
+   * Returns null if `lo < firstIndex()`. `hi` is at most `lastIndex() + 1`. The result must not be
+   * modified later.
    */
   entries(lo: LogIndex, hi: LogIndex, maxBytes: number): readonly Entry[] | null;
-  /** Term at `index`, or {@linkcode UNKNOWN_TERM} outside `[firstIndex() - 1, lastIndex()]`. */
+  /**
+   * Returns the term at `index`, or {@linkcode UNKNOWN_TERM} outside
+   * `[firstIndex() - 1, lastIndex()]`.
+   */
   term(index: LogIndex): Term;
   lastIndex(): LogIndex;
   firstIndex(): LogIndex;
   /**
-   * A snapshot to send to replica `to`, or null if there is none at present: the core asks again with
-   * the next heartbeat. Its index is at least `firstIndex() - 1`, and `to` is part of its configuration
-   * (a replica refuses one that it is not in).
+   * Returns a snapshot to send to replica `to`, or null if none is available yet, in which case the
+   * core retries after the next heartbeat. The snapshot's index must be at least
+   * `firstIndex() - 1`. Its configuration must include `to`, or the replica ignores it.
    */
   snapshot(to: ReplicaId): Snapshot | null;
 }

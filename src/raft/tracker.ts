@@ -1,6 +1,7 @@
-// The active configuration together with the progress of each of its replicas, laid out as arrays so
-// that the per-message computations (commit index, reads) allocate nothing.
-// Never decides a change of the configuration; changer.ts produces new ones.
+// Progress tracker: the active Raft configuration and the progress of each member.
+//
+// Members are stored in arrays so that the per-message quorum computations (commit index and read
+// confirmation) do not allocate. `changer.ts` computes new configurations.
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex, ReplicaId } from "../base/ids.ts";
@@ -10,10 +11,10 @@ import { type JointConfig, jointVoteResult, majorityIndex, VoteResult } from "./
 import type { ConfState } from "./types.ts";
 
 /**
- * A configuration. All id lists ascend without repetition.
+ * A Raft configuration. All ID lists are sorted and unique.
  *
- * *Invariant:* learners and voters are disjoint; learnersNext is a subset of outgoing; without
- * outgoing voters learnersNext is empty and autoLeave is false.
+ * *Invariant:* learners and voters are disjoint, and `learnersNext` is a subset of `outgoing`. If
+ * `outgoing` is empty, `autoLeave` is false.
  */
 export interface Config extends JointConfig {
   readonly learners: readonly ReplicaId[];
@@ -29,7 +30,7 @@ export const EMPTY_CONFIG: Config = Object.freeze({
   autoLeave: false,
 });
 
-/** The configuration as snapshots carry it. */
+/** Converts a configuration to the form stored in snapshots. */
 export function toConfState(config: Config): ConfState {
   return {
     voters: config.incoming,
@@ -51,7 +52,7 @@ export class Tracker {
   readonly #maxInflightMessages: number;
   readonly #maxInflightBytes: number;
   #config: Config = EMPTY_CONFIG;
-  /** Every replica in the configuration, ascending by id. */
+  /** Progress of every member, sorted by ID. */
   #members: readonly Progress[] = [];
   readonly #byId = new Map<ReplicaId, Progress>();
   #incoming: Progress[] = [];
@@ -68,7 +69,7 @@ export class Tracker {
     return this.#config;
   }
 
-  /** Every replica in the configuration, ascending by id. */
+  /** Progress of every member, sorted by ID. */
   get members(): readonly Progress[] {
     return this.#members;
   }
@@ -81,7 +82,7 @@ export class Tracker {
     return new Inflights(this.#maxInflightMessages, this.#maxInflightBytes);
   }
 
-  /** Takes a configuration with its members' progress, as a Changer produced them. */
+  /** Activates a configuration and member progress computed by a `Changer`. */
   install(config: Config, members: readonly Progress[]): void {
     this.#config = config;
     this.#members = members;
@@ -101,12 +102,12 @@ export class Tracker {
     return this.#config.incoming.includes(id) || this.#config.outgoing.includes(id);
   }
 
-  /** Whether a single voter decides everything. */
+  /** Returns true if the configuration has a single voter and is not joint. */
   isSingleton(): boolean {
     return this.#incoming.length === 1 && this.#outgoing.length === 0;
   }
 
-  /** Starts every replica anew for a term: it is probed from just after the log's end. */
+  /** Resets all progress for a new term. Each replica is probed starting at `lastIndex + 1`. */
   resetProgress(self: ReplicaId, lastIndex: LogIndex): void {
     for (const progress of this.#members) {
       progress.becomeProbe();
@@ -118,7 +119,7 @@ export class Tracker {
     }
   }
 
-  /** The highest index durable on a quorum. */
+  /** Returns the highest index that is durable on a quorum. */
   committedIndex(): LogIndex {
     const incoming = this.#quorumMatch(this.#incoming);
     return this.#outgoing.length === 0
@@ -131,7 +132,7 @@ export class Tracker {
     return majorityIndex(this.#scratch, voters.length);
   }
 
-  /** The highest read sequence for which a quorum has confirmed this leadership. */
+  /** Returns the highest read sequence number that a quorum has acknowledged. */
   confirmedRead(): number {
     const incoming = this.#quorumRead(this.#incoming);
     return this.#outgoing.length === 0
@@ -144,7 +145,7 @@ export class Tracker {
     return majorityIndex(this.#scratch, voters.length);
   }
 
-  /** Whether a quorum was heard of since the last check. */
+  /** Returns true if a quorum has responded since the last check. */
   quorumActive(): boolean {
     const active = new Map<ReplicaId, boolean>();
     for (const progress of this.#members) {
@@ -157,12 +158,12 @@ export class Tracker {
     this.#votes.clear();
   }
 
-  /** Whether the replica's vote was counted in this campaign. */
+  /** Returns true if the replica's vote was counted in this campaign. */
   hasVoted(id: ReplicaId): boolean {
     return this.#votes.has(id);
   }
 
-  /** Counts a vote; a replica's first one stands. */
+  /** Records a vote and returns the tally. Only a replica's first vote counts. */
   recordVote(id: ReplicaId, granted: boolean): Tally {
     if (!this.#votes.has(id)) this.#votes.set(id, granted);
     let grants = 0;

@@ -1,19 +1,20 @@
-// The vocabulary of the consensus core: entries, messages, states and what a Ready carries.
-// Plain data only; nothing here may hold behaviour that depends on a role.
-// Source: Raft (Ongaro, Ousterhout 2014) with the message set of etcd-raft.
+// Data types of the Raft core: entries, messages, persistent and volatile state, and `Ready`.
+// Role-specific behaviour is defined in other files.
+//
+// Source: Raft (Ongaro and Ousterhout, 2014), with the message set of etcd-raft.
 
 import type { LogIndex, ReplicaId, Term } from "../base/ids.ts";
 
-/** "No replica": no leader, no vote, no transfer target. */
+/** Placeholder ID for no leader, no vote or no transfer target. */
 export const NONE: ReplicaId = 0;
-/** Pseudo recipient and sender that stands for the replica's log writer. */
+/** Pseudo ID of the local log writer, used as a message sender or recipient. */
 export const LOCAL_APPEND_THREAD: ReplicaId = Number.MAX_SAFE_INTEGER;
-/** Pseudo recipient and sender that stands for the replica's state machine. */
+/** Pseudo ID of the local state machine, used as a message sender or recipient. */
 export const LOCAL_APPLY_THREAD: ReplicaId = Number.MAX_SAFE_INTEGER - 1;
 
-/** What an entry's data means. */
+/** Type of an entry's data. */
 export enum EntryType {
-  /** Opaque to the core; empty data is a new leader's first entry. */
+  /** Application data, opaque to the core. A new leader's first entry has empty data. */
   Normal = 0,
   /** One membership change ({@linkcode ConfChange}). */
   ConfChange = 1,
@@ -32,13 +33,13 @@ export interface Entry {
   readonly data: Uint8Array;
 }
 
-/** Every kind of input to the core. The numbers are part of the peer protocol. */
+/** Type of an input to the core. The numeric values are part of the peer protocol. */
 export enum MessageType {
   /** Local: start an election. */
   Hup = 0,
-  /** Local: the leader's heartbeat interval is over. */
+  /** Local: the leader's heartbeat interval has elapsed. */
   Beat = 1,
-  /** A proposal; forwarded to the leader if the configuration allows. */
+  /** A proposal. Followers forward it unless `disableProposalForwarding` is set. */
   Propose = 2,
   /** AppendEntries. */
   Append = 3,
@@ -52,13 +53,13 @@ export enum MessageType {
   HeartbeatResponse = 9,
   /** Local: a send to `from` failed. */
   Unreachable = 10,
-  /** Local: a snapshot to `from` was delivered, or not (`reject`). */
+  /** Local: a snapshot transfer to `from` finished. `reject` is set if it failed. */
   SnapshotStatus = 11,
-  /** Local: a leader asks whether it still reaches a quorum. */
+  /** Local: the leader checks whether a quorum is still active. */
   CheckQuorum = 12,
-  /** Asks the leader to hand over to `from`. */
+  /** Request to transfer leadership to `from`. */
   TransferLeader = 13,
-  /** Tells the target of a transfer to campaign at once. */
+  /** Instruction to the target of a leadership transfer to campaign immediately. */
   TimeoutNow = 14,
   ReadIndex = 15,
   ReadIndexResponse = 16,
@@ -72,11 +73,11 @@ export enum MessageType {
   StorageApplyResponse = 22,
   /** Local: forget the leader, but stay in the term. */
   ForgetLeader = 23,
-  /** A heartbeat after which nothing more comes: the follower stops its clock if its log ends at `index`. */
+  /** Final heartbeat before quiescence. The follower stops ticking if its log ends at `index`. */
   Quiesce = 24,
 }
 
-/** Membership as it stands in snapshots and as `applyConfChange` returns it. Ids ascend. */
+/** Membership as stored in snapshots and returned by `applyConfChange`. IDs are sorted. */
 export interface ConfState {
   /** The incoming majority. */
   readonly voters: readonly ReplicaId[];
@@ -85,7 +86,7 @@ export interface ConfState {
   readonly votersOutgoing: readonly ReplicaId[];
   /** Outgoing voters that become learners when the joint configuration is left. */
   readonly learnersNext: readonly ReplicaId[];
-  /** Whether the leader leaves the joint configuration by itself. */
+  /** Whether the leader leaves the joint configuration automatically. */
   readonly autoLeave: boolean;
 }
 
@@ -104,13 +105,13 @@ export interface SnapshotMetadata {
   readonly confState: ConfState;
 }
 
-/** A snapshot; `data` is opaque to the core (the node may put a mere reference in it). */
+/** A snapshot. `data` is opaque to the core and may be only a reference to the real data. */
 export interface Snapshot {
   readonly data: Uint8Array;
   readonly metadata: SnapshotMetadata;
 }
 
-/** What must be durable before a message that rests on it leaves for a peer. */
+/** State that must be durable before any message that depends on it is sent to a peer. */
 export interface HardState {
   readonly term: Term;
   readonly vote: ReplicaId;
@@ -126,21 +127,21 @@ export enum Role {
   PreCandidate = 3,
 }
 
-/** Volatile state that the application wants to know. */
+/** Volatile state that is reported to the application but not persisted. */
 export interface SoftState {
   readonly leader: ReplicaId;
   readonly role: Role;
 }
 
 /**
- * One message. A flat record with every field always present, so that all messages share one hidden
- * class; unused fields hold the zero of their kind.
+ * A Raft message. Every field is always present so that all messages share one V8 hidden class.
+ * Unused fields have their zero value.
  */
 export interface Message {
   type: MessageType;
   to: ReplicaId;
   from: ReplicaId;
-  /** 0 marks a local message, a proposal or a ReadIndex. */
+  /** Sender's term, or 0 for local messages, proposals and ReadIndex requests. */
   term: Term;
   /** Term of the entry at `index` (Append, Vote), or of the entry at `rejectHint`. */
   logTerm: Term;
@@ -151,18 +152,21 @@ export interface Message {
   vote: ReplicaId;
   snapshot: Snapshot | null;
   reject: boolean;
-  /** With `reject`: where the follower's log may match the leader's. Of votes and their answers: the term of `commit`. */
+  /**
+   * In a rejected append, the highest index at which the follower's log may match. In vote requests
+   * and responses, the term of the entry at `commit`.
+   */
   rejectHint: LogIndex;
   /**
-   * A read's context (ReadIndex), the leader's read sequence (Heartbeat), or
-   * {@linkcode CONTEXT_TRANSFER} (Vote). 0 is "none".
+   * Caller's context (ReadIndex), the leader's read sequence number (Heartbeat), or {@linkcode
+   * CONTEXT_TRANSFER} (Vote). 0 means none.
    */
   context: number;
-  /** StorageAppend, StorageApply: what to deliver once the work is done. */
+  /** Messages to deliver when a StorageAppend or StorageApply request completes. */
   responses: readonly Message[];
 }
 
-/** `context` of a Vote that a leadership transfer caused: it overrides leases. */
+/** `context` of a vote request caused by a leadership transfer. It overrides the leader lease. */
 export const CONTEXT_TRANSFER = 1;
 
 /** A read that may be served once the state machine has applied `index`. */
@@ -173,48 +177,51 @@ export interface ReadState {
 }
 
 /**
- * What the application has to do now.
+ * Work that the application must perform.
  *
- * *Contract without asynchronous storage writes:* persist `hardState`, `entries` and `snapshot`
- * (synced if `mustSync`), only then send `messages`, apply `committedEntries`, call `advance()`.
+ * *Synchronous mode:* persist `hardState`, `entries` and `snapshot`, and sync them if `mustSync` is
+ * set. Then send `messages`, apply `committedEntries` and call `advance()`.
  *
- * *Contract with them:* send `messages` at once, in order. Those to
- * {@linkcode LOCAL_APPEND_THREAD} and {@linkcode LOCAL_APPLY_THREAD} are work orders, to be done in
- * order within each of the two; when one is done (synced), deliver its `responses`: the ones
- * addressed to this replica to `step`, the others to the network. Local work and its responses must
- * never be lost or reordered while the process lives. `advance()` is not called.
+ * *Asynchronous storage writes:* send `messages` immediately and in order. Messages to {@linkcode
+ * LOCAL_APPEND_THREAD} and {@linkcode LOCAL_APPLY_THREAD} are storage requests, which each thread
+ * must process in order. When a request is complete (and synced), deliver its `responses`: pass
+ * responses for this replica to `step` and send the others over the network. Requests and their
+ * responses must not be lost or reordered while the process runs. Do not call `advance()`.
  */
 export interface Ready {
-  /** null if unchanged since the last Ready. */
+  /** New soft state, or null if unchanged since the last `Ready`. */
   readonly softState: SoftState | null;
-  /** null if unchanged since the last Ready. */
+  /** New hard state, or null if unchanged since the last `Ready`. */
   readonly hardState: HardState | null;
   readonly readStates: readonly ReadState[];
-  /** To append to stable storage, replacing anything there from the first one's index on. */
+  /** Entries to persist. They overwrite any stored entries at or after the first index. */
   readonly entries: readonly Entry[];
-  /** To install in stable storage, replacing the log. */
+  /** Snapshot to install in stable storage. It replaces the log. */
   readonly snapshot: Snapshot | null;
-  /** To apply to the state machine. */
+  /** Entries to apply to the state machine. */
   readonly committedEntries: readonly Entry[];
   readonly messages: readonly Message[];
-  /** Whether `hardState` and `entries` must reach the disk before anything rests on them. */
+  /** Whether `hardState` and `entries` must be synced before dependent messages are sent. */
   readonly mustSync: boolean;
 }
 
-/** Why `step` or a proposal had no effect; null means that it was accepted. */
+/** Reason that `step` or a proposal had no effect. A null result means success. */
 export type StepError =
-  /** No leader, a transfer is under way, the uncommitted log is full, or we are not a member. */
+  /**
+   * There is no leader, a transfer is in progress, the uncommitted size limit is reached, or the
+   * leader is not a member.
+   */
   | "proposal-dropped"
   /** A response from a replica outside the configuration. */
   | "peer-not-found"
-  /** A message that only the replica itself may produce came from elsewhere. */
+  /** A peer sent a message type that may only be produced locally. */
   | "local-message";
 
 export const NO_ENTRIES: readonly Entry[] = Object.freeze([]);
 export const NO_MESSAGES: readonly Message[] = Object.freeze([]);
 export const NO_DATA: Uint8Array = new Uint8Array(0);
 
-/** A message with every unused field zero. */
+/** Creates a message with all other fields set to their zero value. */
 export function newMessage(type: MessageType, to: ReplicaId, from: ReplicaId): Message {
   return {
     type,
@@ -234,12 +241,12 @@ export function newMessage(type: MessageType, to: ReplicaId, from: ReplicaId): M
   };
 }
 
-/** Whether `id` names one of the replica's own storage threads. */
+/** Returns true if `id` is a local storage thread. */
 export function isLocalTarget(id: ReplicaId): boolean {
   return id === LOCAL_APPEND_THREAD || id === LOCAL_APPLY_THREAD;
 }
 
-/** Whether only the replica itself (or its storage threads) may produce this type. */
+/** Returns true if only the replica or its storage threads may produce this message type. */
 export function isLocalType(type: MessageType): boolean {
   switch (type) {
     case MessageType.Hup:
@@ -258,7 +265,7 @@ export function isLocalType(type: MessageType): boolean {
   }
 }
 
-/** Whether the type answers something, so that its sender must be known. */
+/** Returns true for response types, which are accepted only from known senders. */
 export function isResponseType(type: MessageType): boolean {
   switch (type) {
     case MessageType.AppendResponse:

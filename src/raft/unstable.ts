@@ -1,5 +1,5 @@
-// The end of the log that stable storage does not have for certain: entries and a snapshot to be
-// written, or being written. Never reads storage; log.ts lays the two over each other.
+// The unstable tail of the Raft log: entries and an optional snapshot that are not yet known to be
+// durable. `log.ts` overlays this tail on stable storage.
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex, Term } from "../base/ids.ts";
@@ -7,13 +7,16 @@ import { UNKNOWN_TERM } from "./storage.ts";
 import { type Entry, NO_ENTRIES, type Snapshot } from "./types.ts";
 
 /**
- * Entries from `offset` on. `offset` may lie below the end of stable storage: then the next write
- * replaces what storage holds from there.
+ * Unstable entries, starting at `offset`. If `offset` is below the end of stable storage, the next
+ * write overwrites the stored entries from that index.
  */
 export class Unstable {
   #entries: Entry[] = [];
   #offset: LogIndex;
-  /** Exclusive end of what was handed out for writing. *Invariant:* offset <= this <= end. */
+  /**
+   * Exclusive end of the entries emitted for writing. *Invariant:* offset <= inProgressEnd <=
+   * offset + length.
+   */
   #inProgressEnd: LogIndex;
   #snapshot: Snapshot | null = null;
   #snapshotInProgress = false;
@@ -23,7 +26,7 @@ export class Unstable {
     this.#inProgressEnd = offset;
   }
 
-  /** Index of the first unstable entry, whether there is one or not. */
+  /** Index of the first unstable entry, or of the next entry if there is none. */
   get offset(): LogIndex {
     return this.#offset;
   }
@@ -32,23 +35,23 @@ export class Unstable {
     return this.#inProgressEnd;
   }
 
-  /** Number of entries held, those being written included. */
+  /** Number of unstable entries, including entries that are being written. */
   get length(): number {
     return this.#entries.length;
   }
 
-  /** The snapshot that awaits its installation, being written or not. */
+  /** Snapshot awaiting installation, whether or not its write has started. */
   get snapshot(): Snapshot | null {
     return this.#snapshot;
   }
 
-  /** Last index held here (entries or snapshot), or 0. */
+  /** Returns the last index of the entries or the snapshot, or 0 if there is neither. */
   lastIndex(): LogIndex {
     if (this.#entries.length > 0) return this.#offset + this.#entries.length - 1;
     return this.#snapshot === null ? 0 : this.#snapshot.metadata.index;
   }
 
-  /** Term at `index`, or UNKNOWN_TERM if it is not held here. */
+  /** Returns the term at `index`, or `UNKNOWN_TERM` if it is not in the unstable tail. */
   term(index: LogIndex): Term {
     if (index >= this.#offset) {
       const position = index - this.#offset;
@@ -64,29 +67,29 @@ export class Unstable {
     return this.#offset + this.#entries.length > this.#inProgressEnd;
   }
 
-  /** Entries not yet handed out for writing. */
+  /** Returns the entries that have not been emitted for writing. */
   nextEntries(): readonly Entry[] {
     return this.hasNextEntries()
       ? this.#entries.slice(this.#inProgressEnd - this.#offset)
       : NO_ENTRIES;
   }
 
-  /** The snapshot, unless it was handed out for writing. */
+  /** Returns the snapshot unless it has already been emitted for writing. */
   nextSnapshot(): Snapshot | null {
     return this.#snapshotInProgress ? null : this.#snapshot;
   }
 
-  /** Marks everything held as handed out for writing. */
+  /** Marks all entries and the snapshot as emitted for writing. */
   acceptInProgress(): void {
     this.#inProgressEnd = Math.max(this.#inProgressEnd, this.#offset + this.#entries.length);
     if (this.#snapshot !== null) this.#snapshotInProgress = true;
   }
 
   /**
-   * Drops the entries up to `index`, which storage now has. Ignored unless the entry there still has
-   * this term: it may have been replaced while it was being written.
+   * Drops the entries up to `index`, which are now durable. Does nothing if the entry at `index`
+   * has a different term, because it was then replaced during the write.
    *
-   * *Contract:* the caller knows that no write in flight can replace these entries in storage.
+   * *Contract:* no write in flight may overwrite these entries in storage.
    */
   stableTo(index: LogIndex, term: Term): void {
     if (index < this.#offset || this.term(index) !== term) return;
@@ -96,14 +99,14 @@ export class Unstable {
     this.#inProgressEnd = Math.max(this.#inProgressEnd, this.#offset);
   }
 
-  /** Drops the snapshot if it is the one at `index`, which storage now has. */
+  /** Drops the snapshot if it is at `index`, which is now durable. */
   stableSnapshotTo(index: LogIndex): void {
     if (this.#snapshot === null || this.#snapshot.metadata.index !== index) return;
     this.#snapshot = null;
     this.#snapshotInProgress = false;
   }
 
-  /** Replaces everything by a snapshot. */
+  /** Replaces all unstable state with a snapshot. */
   restore(snapshot: Snapshot): void {
     this.#offset = snapshot.metadata.index + 1;
     this.#inProgressEnd = this.#offset;
@@ -112,7 +115,7 @@ export class Unstable {
     this.#snapshotInProgress = false;
   }
 
-  /** Appends entries, replacing whatever is held from the first one's index on. */
+  /** Appends entries, overwriting any unstable entries at or after the first new index. */
   truncateAndAppend(entries: readonly Entry[]): void {
     const from = entries[0].index;
     const end = this.#offset + this.#entries.length;
@@ -133,7 +136,7 @@ export class Unstable {
     this.#entries.push(entry);
   }
 
-  /** Entries `[lo, hi)`, which must all be held. */
+  /** Returns the entries in `[lo, hi)`, which must all be unstable. */
   slice(lo: LogIndex, hi: LogIndex): readonly Entry[] {
     const end = this.#offset + this.#entries.length;
     assert(

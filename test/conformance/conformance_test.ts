@@ -1,4 +1,4 @@
-// Runs the conformance scripts within the test suite, one test step per script.
+// Runs etcd-raft's data-driven test scripts against the Raft core, one test step per script.
 
 import { assert, assertEquals } from "@std/assert";
 import { defaultDataFolder, hasData, runAll, runScript } from "./runner.ts";

@@ -1,4 +1,4 @@
-// Writes messages, Readys and states the way the conformance scripts do.
+// Formats Raft messages, `Ready` values and state in the notation of etcd-raft's test scripts.
 
 import {
   type AnyConfChange,
@@ -24,7 +24,7 @@ import {
   toV2,
 } from "../../src/raft/mod.ts";
 
-/** In the order of MessageType. */
+/** etcd-raft's message names, indexed by `MessageType`. */
 export const MESSAGE_NAMES = [
   "MsgHup",
   "MsgBeat",
@@ -73,7 +73,7 @@ export function describeRole(role: Role): string {
   }
 }
 
-/** Bytes as a quoted string with escapes. */
+/** Formats bytes as a quoted string with escapes. */
 function quote(data: Uint8Array): string {
   const text = new TextDecoder().decode(data);
   let out = '"';
@@ -96,7 +96,7 @@ const CHANGE_LETTERS: Record<string, ConfChangeType> = {
   u: ConfChangeType.Update,
 };
 
-/** "v1 l2 r3 u4" as changes. Throws Error with the words of the scripts. */
+/** Parses changes such as "v1 l2 r3 u4". Error messages match the text in the scripts. */
 export function parseConfChanges(text: string): ConfChangeSingle[] {
   const tokens = text.trim().split(/\s+/).filter((token) => token !== "");
   return tokens.map((token) => {
@@ -150,7 +150,7 @@ export function describeMessage(message: Message, indent = ""): string {
   const { from, to, type, term, logTerm, index } = message;
   let out = `${indent}${describeTarget(from)}->${describeTarget(to)} ${MESSAGE_NAMES[type]} ` +
     `Term:${term} Log:${logTerm}/${index}`;
-  // That votes and their answers tell what is committed is an addition of ours.
+  // etcd-raft does not piggyback the commit index on vote messages, so omit it here.
   const { commit, rejectHint } = VOTES.has(type) ? { commit: 0, rejectHint: 0 } : message;
   if (message.reject) out += ` Rejected (Hint: ${rejectHint})`;
   if (commit !== 0) out += ` Commit:${commit}`;
@@ -172,7 +172,7 @@ export function describeMessage(message: Message, indent = ""): string {
   return out;
 }
 
-/** Each line ends in a newline, except that of an empty Ready. */
+/** Formats a `Ready`. The result ends with a newline unless the `Ready` is empty. */
 export function describeReady(ready: Ready): string {
   const lines: string[] = [];
   if (ready.softState !== null) {
@@ -195,7 +195,7 @@ export function describeReady(ready: Ready): string {
   return `Ready MustSync=${ready.mustSync}:\n${lines.join("\n")}\n`;
 }
 
-/** "voters=(1 2)&&(1) learners=(3) learners_next=(4) autoleave" */
+/** Formats a configuration as "voters=(1 2)&&(1) learners=(3) learners_next=(4) autoleave". */
 export function describeConfig(config: Config): string {
   const list = (ids: readonly number[]) => `(${ids.join(" ")})`;
   let out = `voters=${list(config.incoming)}`;

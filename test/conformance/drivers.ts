@@ -1,4 +1,5 @@
-// Runs quorum and confchange scripts, which drive single computations instead of nodes.
+// Drivers for etcd-raft's quorum and confchange scripts, which test individual computations instead
+// of complete nodes.
 
 import { Changer, ConfChangeError } from "../../src/raft/changer.ts";
 import type { Progress } from "../../src/raft/progress.ts";
@@ -15,11 +16,11 @@ import { EMPTY_CONFIG, Tracker } from "../../src/raft/tracker.ts";
 import { describeConfig, describeProgress, parseConfChanges } from "./describe.ts";
 import type { Block } from "./script.ts";
 
-/** `simple`, `enter-joint` and `leave-joint` on one configuration that starts out empty. */
+/** Runs `simple`, `enter-joint` and `leave-joint` on an initially empty configuration. */
 export class ConfChangeDriver {
   readonly #tracker = new Tracker(10, Infinity);
   #membership = { config: EMPTY_CONFIG, members: [] as readonly Progress[] };
-  /** Grows with each command, so that `next` tells when a member came in. */
+  /** Counter incremented per command, so that `next` shows when a member was added. */
   #lastIndex = 0;
 
   run(block: Block): string {
@@ -62,13 +63,13 @@ const VOTE_NAMES: Record<VoteResult, string> = {
   [VoteResult.Won]: "VoteWon",
 };
 
-/** `committed` and `vote` on a majority (`cfg`) or a joint one (`cfg` and `cfgj`). */
+/** Runs `committed` or `vote` on a majority (`cfg`) or a joint quorum (`cfg` and `cfgj`). */
 export function runQuorum(block: Block): string {
   const list = (key: string) => block.args.find((arg) => arg.key === key)?.values ?? [];
   const joint = block.args.some((arg) => arg.key === "cfgj");
   const incoming = ascending(list("cfg"));
   const outgoing = ascending(list("cfgj").filter((id) => id !== "zero"));
-  // Values come in the order of first mention; `_` is "not known".
+  // Values are listed in the order in which the IDs first appear. `_` means unknown.
   const order = [...new Set([...list("cfg"), ...list("cfgj")])].filter((id) => id !== "zero");
   const input = list(block.name === "vote" ? "votes" : "idx");
   if (order.length !== input.length) {

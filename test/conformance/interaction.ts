@@ -1,6 +1,6 @@
-// Runs interaction scripts: nodes in memory, a pool of messages between them, and commands that step
-// them by hand. Each command's output is what the script's block is compared with. The core writes no
-// log, so output never holds log lines.
+// Driver for etcd-raft's interaction scripts. Commands step in-memory nodes and deliver messages
+// from a shared pool, and each command's output is compared with the script. The Raft core does no
+// logging, so the output contains no log lines.
 
 import {
   ConfChangeTransition,
@@ -40,7 +40,7 @@ interface Recipient {
   readonly drop: boolean;
 }
 
-/** The positional arguments, as node ids. */
+/** Parses the positional arguments as node IDs. */
 function ids(args: readonly Argument[]): number[] {
   return args.filter((arg) => arg.values.length === 0).map((arg) => Number.parseInt(arg.key));
 }
@@ -54,7 +54,7 @@ export class InteractionEnv {
   #messages: Message[] = [];
   readonly #output = new Output();
 
-  /** Runs one block and returns what it prints. */
+  /** Runs one block and returns its output. */
   run(block: Block): string {
     this.#output.reset();
     try {
@@ -309,7 +309,7 @@ export class InteractionEnv {
     return count;
   }
 
-  /** Takes a recipient's messages out of the pool. Those between a node and itself are never dropped. */
+  /** Removes and returns a recipient's messages from the pool. Local messages are never dropped. */
   #takeMessages(id: number, type: string | undefined, drop: boolean): Message[] {
     const taken: Message[] = [];
     const left: Message[] = [];
@@ -399,10 +399,13 @@ export class InteractionEnv {
   }
 }
 
-/** What a command reports instead of, or after, its output. */
+/** An error that a command prints after, or instead of, its output. */
 class ScriptError extends Error {}
 
-/** A refused membership change is no error here: an empty entry takes its place. */
+/**
+ * Throws if a proposal was dropped. A rejected membership change is not an error, because an empty
+ * entry replaces it.
+ */
 function check(result: ProposeResult): void {
   if (result.kind === "dropped") throw new ScriptError(STEP_ERRORS["proposal-dropped"]);
 }

@@ -1,4 +1,7 @@
-// `deno task test:conformance [--data DIR] [--only NAME]`: a line per script, then the totals.
+// Command-line runner for the etcd-raft conformance scripts. Prints one line per script, then the
+// totals.
+//
+// Usage: `deno task test:conformance [--data DIR] [--only NAME]`
 
 import { defaultDataFolder, hasData, runAll } from "./runner.ts";
 

@@ -1,4 +1,5 @@
-// Where a script's commands write: a buffer that can be indented, and silenced by the log level.
+// Output buffer for conformance script commands. Supports indentation, and is silenced by the log
+// level NONE.
 
 const LEVELS = ["DEBUG", "INFO", "WARN", "ERROR", "FATAL", "NONE"];
 
@@ -6,7 +7,7 @@ export class Output {
   #text = "";
   #level = 0;
 
-  /** What was printed since the last `reset`. */
+  /** Output since the last `reset`. */
   get text(): string {
     return this.#text;
   }
@@ -23,12 +24,12 @@ export class Output {
     this.print(text + "\n");
   }
 
-  /** Shows an error at any level. */
+  /** Prints an error regardless of the log level. */
   printError(text: string): void {
     this.#text += text;
   }
 
-  /** Sets the level by name; false if there is none of that name. */
+  /** Sets the log level by name. Returns false if the name is unknown. */
   setLevel(name: string): boolean {
     const level = LEVELS.indexOf(name.toUpperCase());
     if (level < 0) return false;
@@ -36,7 +37,7 @@ export class Output {
     return true;
   }
 
-  /** Runs `work` and puts the level back afterwards. */
+  /** Runs `work` and restores the log level afterwards. */
   keepingLevel(work: () => void): void {
     const level = this.#level;
     try {
@@ -46,7 +47,7 @@ export class Output {
     }
   }
 
-  /** Runs `work` with all it prints indented by two. */
+  /** Runs `work` and indents its output by two spaces. */
   indented(work: () => void): void {
     const outer = this.#text;
     this.#text = "";
@@ -57,5 +58,5 @@ export class Output {
   }
 }
 
-/** The names `setLevel` knows. */
+/** Names accepted by `setLevel`. */
 export const LEVEL_NAMES: readonly string[] = LEVELS;

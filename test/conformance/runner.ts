@@ -1,6 +1,7 @@
-// Finds the conformance scripts, runs them and compares line by line.
-// Left out of the comparison: log lines (DEBUG, INFO, WARN, ERROR), which are another project's wording,
-// and in quorum scripts the picture above a commit index.
+// Finds and runs the etcd-raft conformance scripts, and compares their output line by line.
+//
+// The comparison ignores log lines (DEBUG, INFO, WARN, ERROR), which are specific to etcd-raft, and
+// the diagram above the commit index in quorum scripts.
 
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -9,28 +10,31 @@ import { InteractionEnv } from "./interaction.ts";
 import { type Block, parseScript } from "./script.ts";
 
 export interface FileResult {
-  /** `folder/name.txt` */
+  /** Script path in the form `folder/name.txt`. */
   readonly name: string;
-  /** What differs first, with its place; null if nothing does. */
+  /** First difference and its location, or null if the script passed. */
   readonly failure: string | null;
 }
 
 const FOLDERS = ["quorum", "confchange", "interaction"] as const;
 type Folder = typeof FOLDERS[number];
 
-/** `$PONTOON_SHARED/conformance/etcd-raft`, else `../shared/…` beside the repository. */
+/**
+ * Returns `$PONTOON_SHARED/conformance/etcd-raft`. The variable defaults to a `shared` directory
+ * next to the repository.
+ */
 export function defaultDataFolder(): string {
   const shared = Deno.env.get("PONTOON_SHARED") ??
     fileURLToPath(new URL("../../../shared", import.meta.url));
   return join(shared, "conformance", "etcd-raft");
 }
 
-/** Whether there is anything to run in `folder`. */
+/** Returns true if `folder` contains any scripts. */
 export function hasData(folder: string): boolean {
   return FOLDERS.some((name) => scriptsIn(join(folder, name)).length > 0);
 }
 
-/** Runs all scripts, or those whose file is called `only` (with or without folder and `.txt`). */
+/** Runs all scripts, or only those named `only`. The folder and `.txt` suffix are optional. */
 export function* runAll(folder: string, only?: string): Generator<FileResult> {
   for (const kind of FOLDERS) {
     for (const file of scriptsIn(join(folder, kind))) {
@@ -54,7 +58,7 @@ function scriptsIn(folder: string): string[] {
   }
 }
 
-/** Runs one script up to its first difference. */
+/** Runs one script. Returns its first difference, or null if it passes. */
 export function runScript(kind: Folder, text: string): string | null {
   const env = new InteractionEnv();
   const confChange = new ConfChangeDriver();
@@ -78,7 +82,7 @@ function compare(kind: Folder, block: Block, actual: string): string | null {
   let expected = block.expected;
   if (kind === "interaction") {
     expected = expected.filter((line) => !/^\s*(DEBUG|INFO|WARN|ERROR)( |$)/.test(line));
-    // Where nothing but log lines was expected, we have nothing to say.
+    // If the script expects only log lines, the command prints just "ok".
     if (expected.length === 0 && block.expected.length > 0) expected = ["ok"];
   } else if (kind === "quorum" && block.name === "committed") {
     expected = [/(∞|\d+)$/.exec(expected.at(-1) ?? "")?.[1] ?? ""];

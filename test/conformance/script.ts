@@ -1,5 +1,5 @@
-// Reads the data-driven scripts of the conformance data: blocks of a command, its input, and the
-// output it must have. Knows nothing of what the commands mean.
+// Parser for etcd-raft's data-driven test format. Each block consists of a command, its input and
+// its expected output.
 
 /** `key`, `key=value` or `key=(value, value)`. */
 export interface Argument {
@@ -13,7 +13,7 @@ export interface Command {
 }
 
 export interface Block extends Command {
-  /** Line of the command in the file, from 1. */
+  /** One-based line number of the command. */
   readonly line: number;
   /** Lines between the command and `----`. */
   readonly input: readonly string[];
@@ -36,7 +36,7 @@ export function parseCommand(text: string): Command {
   return { name, args };
 }
 
-/** Parses a whole script. Output that holds blank lines itself stands between doubled separators. */
+/** Parses a script. Expected output that contains blank lines is enclosed in doubled separators. */
 export function parseScript(text: string): Block[] {
   const lines = text.split("\n");
   const blocks: Block[] = [];

@@ -1,5 +1,5 @@
-// One node of an interaction script: a RawNode, its storage, and a state machine that appends every
-// entry's data to its snapshot.
+// Node used by the interaction scripts: a `RawNode`, its storage, and a state machine that appends
+// each entry's data to its snapshot.
 
 import {
   decodeConfChange,
@@ -18,7 +18,7 @@ import {
 export const ELECTION_TICKS = 3;
 export const HEARTBEAT_TICKS = 1;
 
-/** What a script can set. */
+/** Options that a script can set. */
 export type NodeOptions = Omit<
   RaftConfig,
   "id" | "storage" | "random" | "electionTicks" | "heartbeatTicks"
@@ -30,7 +30,7 @@ export class TestNode {
   readonly async: boolean;
   readonly appendWork: Message[] = [];
   readonly applyWork: Message[] = [];
-  /** A snapshot after every applied entry. */
+  /** One snapshot per applied entry. */
   readonly #history: Snapshot[];
 
   constructor(id: number, bootstrap: boolean, snapshot: Snapshot, options: NodeOptions) {
@@ -60,7 +60,7 @@ export class TestNode {
     return this.#history[this.#history.length - 1];
   }
 
-  /** Writes to storage. */
+  /** Persists the hard state, snapshot and entries. */
   write(
     hardState: HardState | null,
     entries: readonly Entry[],

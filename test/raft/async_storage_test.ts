@@ -1,4 +1,5 @@
-// Asynchronous storage writes: what may be said before a write is durable, and what may not.
+// Tests asynchronous storage writes: which messages may be sent before a write is durable, and
+// which must wait.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import {
@@ -18,7 +19,7 @@ import {
 } from "../../src/raft/mod.ts";
 import { bytes, confState, entry, message, newNode, newStorage } from "./harness.ts";
 
-/** A replica with asynchronous writes whose storage threads are run by hand. */
+/** A replica with asynchronous storage writes, whose storage threads the test steps manually. */
 class Async {
   readonly storage: MemoryStorage;
   readonly raw: RawNode;
@@ -41,7 +42,7 @@ class Async {
     return ready;
   }
 
-  /** Makes the oldest write durable and delivers what waited for it. */
+  /** Completes the oldest write and delivers its responses. */
   append(): void {
     const order = this.appends.shift();
     assert(order !== undefined, "nothing to write");
@@ -65,7 +66,7 @@ class Async {
     }
   }
 
-  /** Takes what was sent so far. */
+  /** Returns and clears the messages sent so far. */
   take(): Message[] {
     return this.sent.splice(0);
   }
@@ -78,7 +79,7 @@ class Async {
     }
   }
 
-  /** Becomes leader of its group, by the vote of 2 if there is one. */
+  /** Becomes leader, using a vote from replica 2 if the group has more than one voter. */
   lead(): void {
     this.raw.campaign();
     this.settle();
@@ -137,7 +138,8 @@ Deno.test("a leader replicates while its own write is under way", () => {
     [MessageType.Append, 2],
     [MessageType.Append, 3],
   ]);
-  // Both followers are faster than our own disk: committed, but not to be applied from here.
+  // Both followers acknowledge before the local write completes. The entry is committed, but must
+  // not be applied yet.
   for (const from of [2, 3]) {
     replica.raw.step(message(MessageType.AppendResponse, 1, from, { term, index: 3 }));
   }
@@ -190,7 +192,7 @@ Deno.test("entries count as stable only if no later write can have replaced them
   append(3, 3, [entry(3, 2, "c"), entry(3, 3, "d")]);
   append(2, 4, [entry(2, 2, "a"), entry(2, 3, "b")]);
   assertEquals(replica.appends.length, 3);
-  // Each of the first two is done while the third is under way; reads must still see the third.
+  // The first two writes complete while the third is in flight. Reads must still see the third.
   for (const terms of [[2, 2], [3, 3]]) {
     replica.append();
     assertEquals([2, 3].map((i) => replica.storage.term(i)), terms);
@@ -209,12 +211,12 @@ Deno.test("stale notes of durability don't keep entries in memory for ever", () 
   const append = { term: 2, index: 1, logTerm: 1, entries: [entry(2, 2, "a")] };
   replica.raw.step(message(MessageType.Append, 1, 2, append));
   replica.ready();
-  // A term passes while the write is under way, so its note will be ignored.
+  // The term changes while the write is in flight, so its acknowledgement is ignored.
   replica.raw.step(message(MessageType.Heartbeat, 1, 3, { term: 3, commit: 1 }));
   replica.ready();
   replica.append();
   replica.append();
-  // The write of the new term carried another one.
+  // The write for the new term carried a valid acknowledgement.
   replica.raw.step(message(MessageType.Heartbeat, 1, 3, { term: 3, commit: 2 }));
   assertEquals(replica.ready().committedEntries.map((e) => e.index), [2]);
 });
@@ -287,9 +289,9 @@ Deno.test("a change applied after a newer snapshot was taken leaves its configur
   const metadata = { index: 9, term: 2, confState: confState([1, 2, 3, 4, 5]) };
   const snapshot = { data: bytes("s"), metadata };
   replica.raw.step(message(MessageType.Snapshot, 1, 2, { term: 2, snapshot }));
-  // The state machine goes through the configuration as of index 2 …
+  // The state machine sees the configuration as of index 2.
   assertEquals(replica.raw.applyConfChange(added, 2).voters, [1, 2, 3, 4]);
-  // … while the replica is at that of index 9, then and later.
+  // The replica uses the configuration as of index 9, both now and after installation.
   assertEquals(replica.raw.status().config.incoming, [1, 2, 3, 4, 5]);
   replica.settle();
   assertEquals(replica.raw.applyConfChange(added, 2).voters, [1, 2, 3, 4, 5]);

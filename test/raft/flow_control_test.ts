@@ -1,5 +1,5 @@
-// Limits on what a leader sends and holds: message size, in-flight window, uncommitted bytes, bytes
-// being applied.
+// Tests the leader's flow-control limits: message size, in-flight window, uncommitted bytes and
+// bytes being applied.
 
 import { assert, assertEquals } from "@std/assert";
 import { entriesSizeBytes, MessageType, ProgressState } from "../../src/raft/mod.ts";
@@ -32,7 +32,7 @@ Deno.test("no more than maxInflightMessages appends are under way", () => {
   assertEquals(sent.length, 3);
   const { paused, inflightMessages, inflightFull } = leader.raw.status().progress[1];
   assertEquals([paused, inflightMessages, inflightFull], [true, 3, true]);
-  // An acknowledgement makes room.
+  // An acknowledgement frees a slot.
   const { term } = leader.raw;
   leader.raw.step(message(MessageType.AppendResponse, 1, 2, { term, index: sent[0].index + 1 }));
   const more = leader.drain().filter((m) => m.entries.length > 0);
@@ -95,7 +95,7 @@ Deno.test("proposals beyond maxUncommittedBytes are dropped until entries are ap
   cluster.heal();
   cluster.tick(1, 2);
   assertEquals(leader.raw.uncommittedBytes, 0);
-  // With nothing uncommitted, anything goes.
+  // A proposal of any size is accepted when nothing is uncommitted.
   assertEquals(leader.raw.propose(new Uint8Array(1000)).kind, "appended");
 });
 

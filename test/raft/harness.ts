@@ -1,5 +1,5 @@
-// A group of replicas in one process for tests: storage in memory, and a network that delivers what a
-// filter lets through. Deterministic; time passes only by `tick`.
+// Deterministic in-process Raft cluster for tests, with in-memory storage and a network that drops
+// messages according to a filter. Time advances only through `tick`.
 
 import { assert } from "@std/assert";
 import {
@@ -40,7 +40,7 @@ export function entry(term: number, index: number, data = ""): Entry {
   return { term, index, type: EntryType.Normal, data: bytes(data) };
 }
 
-/** A message with the given fields. */
+/** Creates a message with the given fields. */
 export function message(
   type: MessageType,
   to: number,
@@ -50,7 +50,7 @@ export function message(
   return Object.assign(newMessage(type, to, from), fields);
 }
 
-/** A storage whose log starts after a snapshot at index 1 (term 1), as a bootstrap leaves it. */
+/** Creates a bootstrapped storage whose log starts after a snapshot at index 1, term 1. */
 export function newStorage(state: ConfState, entries: Entry[] = [], term = 1): MemoryStorage {
   const storage = new MemoryStorage();
   storage.applySnapshot({ data: NO_DATA, metadata: { index: 1, term: 1, confState: state } });
@@ -59,7 +59,7 @@ export function newStorage(state: ConfState, entries: Entry[] = [], term = 1): M
   return storage;
 }
 
-/** A replica over `storage`; applied up to its snapshot. */
+/** Creates a replica on `storage`, with everything up to the snapshot applied. */
 export function newNode(id: number, storage: MemoryStorage, options: Options = {}): RawNode {
   return new RawNode({
     random: () => 0,
@@ -72,7 +72,7 @@ export function newNode(id: number, storage: MemoryStorage, options: Options = {
   });
 }
 
-/** One replica and what it has applied. */
+/** A replica and the entries that it has applied. */
 export class Member {
   readonly id: number;
   readonly storage: MemoryStorage;
@@ -86,7 +86,7 @@ export class Member {
     this.raw = newNode(id, storage, options);
   }
 
-  /** Does what one Ready asks for and returns the messages to send. */
+  /** Processes one `Ready` and returns the messages to send. */
   process(): readonly Message[] {
     const ready = this.raw.ready();
     this.persist(ready);
@@ -113,20 +113,20 @@ export class Member {
     }
   }
 
-  /** Handles Readys until there is none, returning all messages. */
+  /** Processes `Ready` values until none is left, and returns all messages. */
   drain(): Message[] {
     const messages: Message[] = [];
     while (this.raw.hasReady()) messages.push(...this.process());
     return messages;
   }
 
-  /** The data of the normal, non-empty entries applied so far. */
+  /** Returns the data of the non-empty normal entries applied so far. */
   appliedText(): string[] {
     return this.applied.filter((e) => e.type === EntryType.Normal && e.data.length > 0)
       .map((e) => text(e.data));
   }
 
-  /** The terms of the log's entries from its first index on. */
+  /** Returns the term of each stored entry. */
   terms(): number[] {
     const terms: number[] = [];
     for (let i = this.storage.firstIndex(); i <= this.storage.lastIndex(); i++) {
@@ -138,7 +138,7 @@ export class Member {
 
 export class Cluster {
   readonly members = new Map<number, Member>();
-  /** Messages for which this is false are lost. */
+  /** Message filter. A message is dropped if it returns false. */
   filter: (message: Message) => boolean = () => true;
 
   constructor(voters: number[], options: Options = {}, learners: number[] = []) {
@@ -163,7 +163,7 @@ export class Cluster {
     return this.get(id).raw;
   }
 
-  /** Cuts these replicas off from the others (not from each other). */
+  /** Partitions these replicas from the rest of the cluster, but not from each other. */
   isolate(...ids: number[]): void {
     this.filter = (m) => ids.includes(m.from) === ids.includes(m.to);
   }
@@ -172,7 +172,7 @@ export class Cluster {
     this.filter = () => true;
   }
 
-  /** Handles Readys and delivers messages until nothing is left to do. */
+  /** Processes `Ready` values and delivers messages until the cluster is idle. */
   pump(): void {
     for (let work = true; work;) {
       work = false;
@@ -193,7 +193,7 @@ export class Cluster {
     }
   }
 
-  /** Makes `id` leader by a campaign. */
+  /** Makes `id` campaign and asserts that it wins. */
   elect(id: number): Member {
     this.raw(id).campaign();
     this.pump();
@@ -206,7 +206,7 @@ export class Cluster {
     assert(result.kind === "appended" || result.kind === "forwarded", `${data}: ${result.kind}`);
   }
 
-  /** The replicas that believe they lead. */
+  /** Returns the IDs of the replicas in the leader role. */
   leaders(): number[] {
     return [...this.members.values()].filter((m) => m.raw.role === Role.Leader).map((m) => m.id);
   }

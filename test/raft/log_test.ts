@@ -1,4 +1,4 @@
-// The log and its parts: RaftLog over MemoryStorage, Unstable, sizes.
+// Unit tests for `RaftLog`, `Unstable`, `MemoryStorage` and entry sizes.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { RaftLog } from "../../src/raft/log.ts";
@@ -9,7 +9,7 @@ import { confState, entry, newStorage } from "./harness.ts";
 
 const STATE = confState([1, 2, 3]);
 
-/** A log with stable entries of these terms from index 2 on, and unstable ones after them. */
+/** Creates a log with stable entries of the given terms from index 2, then unstable entries. */
 function log(stable: number[], unstable: number[] = []): RaftLog {
   const result = new RaftLog(newStorage(STATE, stable.map((t, i) => entry(t, i + 2))), Infinity);
   result.append(unstable.map((t, i) => entry(t, i + 2 + stable.length)));
@@ -216,7 +216,7 @@ Deno.test("Unstable keeps a snapshot until that very one is installed", () => {
   assertEquals([u.term(9), u.lastIndex(), u.nextSnapshot()?.metadata.index], [2, 9, 9]);
   u.acceptInProgress();
   assertEquals(u.nextSnapshot(), null);
-  // A second one in quick succession.
+  // A second snapshot arrives before the first is installed.
   u.restore(snapshot(12));
   u.stableSnapshotTo(9);
   assertEquals([u.nextSnapshot()?.metadata.index, u.offset], [12, 13]);

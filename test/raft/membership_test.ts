@@ -1,4 +1,4 @@
-// Membership changes: Raft §6 and dissertation §4, through whole groups.
+// Tests membership changes on complete groups (Raft §6, dissertation §4).
 
 import { assertEquals, assertThrows } from "@std/assert";
 import {
@@ -31,14 +31,14 @@ function v2(
   return { kind: "v2", transition, changes: singles, context: NO_DATA };
 }
 
-/** Proposes at `id` and runs to the end. */
+/** Proposes a change at `id`, runs until idle, and returns the result or rejection reason. */
 function change(cluster: Cluster, id: number, what: AnyConfChange): string {
   const result = cluster.raw(id).proposeConfChange(what);
   cluster.pump();
   return result.kind === "refused" ? result.reason : result.kind;
 }
 
-/** The configuration as `id` sees it. */
+/** Returns the configuration of replica `id`. */
 function config(cluster: Cluster, id: number) {
   const { incoming, outgoing, learners, learnersNext } = cluster.raw(id).status().config;
   return { incoming, outgoing, learners, learnersNext };
@@ -48,7 +48,7 @@ function simple(incoming: number[], learners: number[] = []) {
   return { incoming, outgoing: [], learners, learnersNext: [] };
 }
 
-/** Gives the leader a snapshot to send, as it would have in a running group. */
+/** Creates a snapshot at the leader's applied index, as a running node would. */
 function snapshotFor(cluster: Cluster, leader: number): void {
   const { storage, raw } = cluster.get(leader);
   const index = raw.applied;
@@ -63,7 +63,7 @@ Deno.test("a learner is added, catches up by snapshot and entries, and is promot
   cluster.propose(1, "a");
   cluster.pump();
   cluster.add(4, new MemoryStorage());
-  // A snapshot that it is not part of would be of no use to it.
+  // Isolate replica 4 until there is a snapshot that includes it, or it would ignore the snapshot.
   cluster.isolate(4);
   assertEquals(change(cluster, 1, v1(AddLearner, 4)), "appended");
   snapshotFor(cluster, 1);
@@ -105,7 +105,7 @@ Deno.test("a new leader takes no change before it has applied all it found in it
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.raw(2).campaign();
-  // Votes arrive, but nothing of the new term is committed yet.
+  // Votes are delivered, but no entry of the new term commits.
   cluster.filter = (m) => m.type !== MessageType.AppendResponse;
   cluster.pump();
   assertEquals(cluster.raw(2).role, Role.Leader);
@@ -114,7 +114,7 @@ Deno.test("a new leader takes no change before it has applied all it found in it
   const result = cluster.raw(2).proposeConfChange(v1(AddVoter, 4));
   assertEquals(result.kind, "appended", "all of the old log was applied");
 
-  // Now with an entry in the old log that the new leader has not applied.
+  // Repeat with an inherited entry that the new leader has not applied.
   const other = new Cluster([1, 2, 3]);
   other.elect(1);
   other.filter = (m) => m.type !== MessageType.AppendResponse;
@@ -131,7 +131,7 @@ Deno.test("D§4.3 a joint configuration needs both majorities, and is left by it
   cluster.elect(1);
   for (const id of [4, 5]) cluster.add(id, new MemoryStorage());
   const swap = v2([[AddVoter, 4], [AddVoter, 5], [Remove, 2], [Remove, 3]]);
-  // The newcomers are not reachable, so the joint configuration can't be left.
+  // The new voters are unreachable, so the joint configuration cannot be left.
   cluster.isolate(4, 5);
   assertEquals(change(cluster, 1, swap), "appended");
   assertEquals(config(cluster, 1), {
@@ -223,7 +223,7 @@ Deno.test("D§4.2.2 a leader that is removed does not count itself meanwhile", (
   leader.raw.proposeConfChange(v1(Remove, 1));
   cluster.propose(1, "behind");
   cluster.filter = (m) => !(m.from === 3 && m.type === MessageType.AppendResponse);
-  // 2 acknowledges everything; that is one of the two that are left.
+  // Replica 2 acknowledges everything, but it is only one of the two remaining voters.
   cluster.pump();
   cluster.tick(1, 2);
   const committed = leader.raw.committed;
@@ -237,7 +237,7 @@ Deno.test("D§4.2.2 a leader that is removed does not count itself meanwhile", (
 Deno.test("§6 removed replicas can't depose a leader that is in touch with its quorum", () => {
   const cluster = new Cluster([1, 2, 3, 4], { preVote: true, checkQuorum: true });
   cluster.elect(1);
-  // 4 does not hear of its own removal.
+  // Replica 4 never learns of its removal.
   cluster.isolate(4);
   change(cluster, 1, v1(Remove, 4));
   cluster.heal();
@@ -263,7 +263,7 @@ Deno.test("a joint configuration that could not be left during a transfer is lef
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.raw(1).proposeConfChange(v2([[AddLearner, 2], [AddLearner, 3]]));
-  // The target never hears of its luck.
+  // The target never receives TimeoutNow.
   cluster.filter = (m) => m.type !== MessageType.TimeoutNow;
   cluster.raw(1).transferLeader(3);
   cluster.pump();

@@ -1,6 +1,7 @@
-// What the Raft paper claims about terms and elections, a test per claim.
-// Sections of "In Search of an Understandable Consensus Algorithm" (extended version); those marked D
-// of Ongaro's dissertation.
+// Tests the Raft paper's claims about terms and elections, one test per claim.
+//
+// Section numbers refer to "In Search of an Understandable Consensus Algorithm" (extended version).
+// The prefix D refers to Ongaro's dissertation.
 
 import { assert, assertEquals } from "@std/assert";
 import {
@@ -21,7 +22,7 @@ import {
   newStorage,
 } from "./harness.ts";
 
-/** A member of a group of three in the given role and term, with nothing pending. */
+/** Creates an idle member of a three-voter group in the given role and term. */
 function memberAs(role: Role, term: number): Member {
   const member = new Member(1, newStorage(confState([1, 2, 3]), [], term));
   if (role !== Role.Follower) {
@@ -167,7 +168,7 @@ Deno.test("§5.2 election timeouts are drawn from [T, 2T) anew each time", () =>
 });
 
 Deno.test("§5.4.1 a vote goes only to a log at least as up to date", () => {
-  // Own log: terms 1, 1, 2 at indexes 1..3.
+  // The local log has terms 1, 1, 2 at indexes 1 to 3.
   const cases: [logTerm: number, index: number, reject: boolean][] = [
     [2, 3, false],
     [2, 4, false],
@@ -194,7 +195,7 @@ Deno.test("§5.4.1 a replica with a shorter log cannot win, one with the entries
   cluster.raw(3).campaign();
   cluster.pump();
   assert(cluster.raw(3).role !== Role.Leader);
-  // Its higher term has been heard of, so the next election is of a higher one still.
+  // Replica 2 has seen the failed candidate's term, so it campaigns in a higher term.
   cluster.elect(2);
   cluster.heal();
   cluster.tick(2);

@@ -1,4 +1,5 @@
-// What the Raft paper claims about replication, commitment, restarts and snapshots, a test per claim.
+// Tests the Raft paper's claims about replication, commitment, restarts and snapshots, one test per
+// claim.
 
 import { assert, assertEquals } from "@std/assert";
 import { type Entry, MessageType, ProgressState, Role } from "../../src/raft/mod.ts";
@@ -13,7 +14,7 @@ import {
   newStorage,
 } from "./harness.ts";
 
-/** A follower in term 1 over the given log (from index 2 on). */
+/** Creates a follower whose log contains `entries`, starting at index 2. */
 function follower(entries: Entry[], commit = 1, term = 3): Member {
   const storage = newStorage(confState([1, 2, 3]), entries);
   storage.setHardState({ term, vote: 0, commit });
@@ -75,7 +76,7 @@ Deno.test("§5.4.2 counting replicas never commits an entry of an earlier term a
   member.drain();
   member.raw.step(message(MessageType.VoteResponse, 1, 2, { term: 2 }));
   member.drain();
-  // Index 2 is of term 1 and now on a majority; index 3 is of term 2.
+  // Index 2 has term 1 and is now on a majority. Index 3 has term 2.
   member.raw.step(message(MessageType.AppendResponse, 1, 2, { term: 2, index: 2 }));
   member.drain();
   assertEquals(member.raw.committed, 1);
@@ -131,7 +132,7 @@ Deno.test("§5.3 a follower deletes what conflicts with its leader, and only tha
   const cases: [index: number, logTerm: number, entries: Entry[], terms: number[]][] = [
     [3, 2, [entry(3, 4)], [1, 2, 3]],
     [1, 1, [entry(3, 2), entry(3, 3)], [3, 3]],
-    // A stale append that our log holds already must not cut it.
+    // A stale append whose entries are already present must not truncate the log.
     [1, 1, [entry(1, 2)], [1, 2, 2]],
     [2, 1, [entry(2, 3), entry(2, 4), entry(3, 5)], [1, 2, 2, 3]],
     [4, 2, [], [1, 2, 2]],
@@ -147,7 +148,8 @@ Deno.test("§5.3 a follower deletes what conflicts with its leader, and only tha
 Deno.test("§5.3 a committed entry is never replaced", () => {
   const member = follower([entry(1, 2), entry(1, 3)], 3);
   const entries = [entry(2, 2)];
-  // Anchored below the commit index, so it is stale; the answer says how far the logs agree.
+  // The append starts below the commit index, so it is stale. The response reports the commit
+  // index.
   member.raw.step(message(MessageType.Append, 1, 2, { term: 3, index: 1, logTerm: 1, entries }));
   const [response] = member.drain();
   assertEquals([response.reject, response.index], [false, 3]);
@@ -279,11 +281,11 @@ Deno.test("§7 a snapshot that says nothing new is refused, and so is one for an
     term: 3,
     snapshot: { data: bytes("s"), metadata: { index, term: 1, confState: confState(voters) } },
   });
-  // Older than our commit index.
+  // The snapshot is not past the commit index.
   member.raw.step(message(MessageType.Snapshot, 1, 2, snapshot(2, [1, 2, 3])));
-  // Contained in our log: only the commit index moves.
+  // The log already contains the snapshot's entries, so only the commit index advances.
   member.raw.step(message(MessageType.Snapshot, 1, 2, snapshot(3, [1, 2, 3])));
-  // We are no member of it.
+  // The snapshot's configuration does not include this replica.
   member.raw.step(message(MessageType.Snapshot, 1, 2, snapshot(9, [2, 3])));
   const sent = member.drain();
   assertEquals(sent.map((m) => [m.type, m.index]), [

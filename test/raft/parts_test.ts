@@ -1,4 +1,5 @@
-// The small parts: in-flight window, progress, quorums, configuration changes and their encoding.
+// Unit tests for the in-flight window, progress tracking, quorums, and membership changes and their
+// encoding.
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { Changer, ConfChangeError, restoreMembership } from "../../src/raft/changer.ts";

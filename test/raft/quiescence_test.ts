@@ -1,4 +1,5 @@
-// A group sleeps only when no replica in it lacks anything, and anything wakes it (RULES 12).
+// Tests that a group quiesces only when every replica is up to date, and that any input wakes it
+// (invariant: safe-quiescence).
 
 import { assert, assertEquals } from "@std/assert";
 import { ConfChangeTransition, ConfChangeType, MessageType, Role } from "../../src/raft/mod.ts";
@@ -10,7 +11,7 @@ const OPTIONS = {
   disableProposalForwarding: true,
 };
 
-/** Three replicas led by 1, everyone with everything. */
+/** Creates three up-to-date voters, plus any learners, with replica 1 as the leader. */
 function settled(learners: number[] = []): Cluster {
   const cluster = new Cluster([1, 2, 3], OPTIONS, learners);
   cluster.elect(1);
@@ -106,7 +107,7 @@ Deno.test("a follower whose log does not end where the leader's does answers, wh
   const told = cluster.get(1).drain();
   assert(cluster.raw(1).quiescent);
   const [first, second] = told;
-  // Between the leader's decision and its arrival the follower lost nothing, but suppose it had.
+  // Simulate a follower that is missing an entry by raising the index in its message.
   cluster.raw(first.to).step({ ...first, index: first.index + 1 });
   cluster.raw(second.to).step(second);
   cluster.pump();
@@ -185,7 +186,7 @@ Deno.test("a follower that wakes tells its leader, and nobody campaigns", () => 
 Deno.test("a late word from another follower wakes the leader too, and nobody campaigns", () => {
   const cluster = asleep();
   const { term } = cluster.raw(2);
-  // An append of an older term, come again: it is answered, which wakes its sender as well.
+  // A duplicate append from an older term arrives. The response also wakes its sender.
   const late = message(MessageType.Append, 2, 3, { term: term - 1, logTerm: 1, index: 1 });
   cluster.raw(2).step(late);
   cluster.pump();

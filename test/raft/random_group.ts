@@ -1,7 +1,8 @@
-// A group of replicas under random faults, checked against Raft's safety properties after every step.
-// Storage writes are asynchronous and can be lost by a crash; messages are dropped, doubled, delayed and
-// reordered; replicas are cut off, crash, restart, compact their logs and change the membership.
-// Everything follows from the seed.
+// Randomized simulation of one Raft group, with safety checks after every step.
+//
+// A crash loses incomplete asynchronous storage writes. Messages are dropped, duplicated, delayed
+// and reordered. Replicas are partitioned, crash, restart, compact their logs and change the
+// membership. The seed determines the entire run.
 
 import { assert, assertEquals } from "@std/assert";
 import {
@@ -28,9 +29,9 @@ import { SafetyChecks } from "./safety_checks.ts";
 interface Replica {
   readonly id: number;
   readonly disk: Disk;
-  /** null while crashed. */
+  /** The running replica, or null while it is crashed. */
   raw: RawNode | null;
-  /** How often it has started. */
+  /** Incarnation number, incremented on each start. */
   life: number;
   durableTerm: number;
   machine: Machine;
@@ -41,11 +42,11 @@ interface Replica {
 export interface GroupOptions {
   readonly seed: number;
   readonly options: Partial<RaftConfig>;
-  /** Whether the membership changes. */
+  /** Whether the simulation proposes membership changes. */
   readonly membership: boolean;
 }
 
-/** A fixed membership, and one that starts with three of six. */
+/** Replica IDs. With membership changes, three of the six replicas start as voters. */
 const FIXED_IDS = [1, 2, 3, 4, 5];
 const CHANGING_IDS = [1, 2, 3, 4, 5, 6];
 
@@ -56,13 +57,13 @@ export class RandomGroup {
   readonly #ids: readonly number[];
   readonly #replicas = new Map<number, Replica>();
   #network: Message[] = [];
-  /** Replicas on one side of a partition; empty when there is none. */
+  /** Replicas on one side of the network partition. Empty if there is no partition. */
   #cut = new Set<number>();
   #next = 0;
   #faults = true;
 
   readonly #checks = new SafetyChecks();
-  /** Membership changes applied, on all replicas together. */
+  /** Total number of membership changes applied across all replicas. */
   changes = 0;
 
   get elections(): number {
@@ -118,7 +119,7 @@ export class RandomGroup {
     }
   }
 
-  /** Ends all faults and checks that the group commits a new entry and agrees. */
+  /** Heals all faults and checks that the group commits a new entry and converges. */
   settle(): void {
     this.#faults = false;
     this.#cut.clear();
@@ -190,7 +191,7 @@ export class RandomGroup {
     this.#observe(replica);
   }
 
-  /** One round of all work without faults. */
+  /** Performs one fault-free round of all pending work. */
   #drainOnce(): void {
     for (const replica of this.#replicas.values()) {
       this.#ready(replica);
@@ -283,7 +284,7 @@ export class RandomGroup {
     if (order === undefined) return;
     const { machine } = replica;
     for (const entry of order.entries) {
-      // A snapshot that was installed meanwhile may have overtaken this order.
+      // A snapshot installed since this request may already cover the entry.
       if (entry.index <= machine.index) continue;
       assertEquals(entry.index, machine.index + 1, "entries are applied in order, without gaps");
       machine.index = entry.index;
@@ -325,7 +326,7 @@ export class RandomGroup {
 
   #deliver(): void {
     if (this.#network.length === 0) return;
-    // Mostly in order, now and then any message.
+    // Deliver mostly in order, but occasionally pick any message.
     const far = this.#random(10) === 0 ? this.#network.length : Math.min(3, this.#network.length);
     const [m] = this.#network.splice(this.#random(far), 1);
     this.#receive(m);
@@ -381,8 +382,9 @@ export class RandomGroup {
         if (type === ConfChangeType.AddVoter) voters.add(replicaId);
         else voters.delete(replicaId);
       }
-      // From two voters to one, or the like, the old majority needs the one that goes; if that led and
-      // has entries that no other replica has, the one that stays is never elected.
+      // Keep at least three voters. When shrinking from two voters to one, the old majority needs
+      // the removed voter. If that voter was the leader and has entries that no other replica has,
+      // the remaining voter can never be elected.
       if (voters.size < 3) return;
     }
     const change: AnyConfChange = {

@@ -1,15 +1,15 @@
-// What a random group is made of: a seeded generator, a state machine, a disk.
+// Components of the randomized Raft simulation: a seeded generator, a state machine and a disk.
 
 import { type ConfState, type Entry, MemoryStorage, type Snapshot } from "../../src/raft/mod.ts";
 import { seededRandom } from "../../chaos/random.ts";
 
-/** Uniform integers below a bound, from a seed. */
+/** Returns a seeded generator of uniform integers in [0, bound). */
 export function generator(seed: number): (bound: number) => number {
   const random = seededRandom(seed);
   return (bound) => Math.floor(random() * bound);
 }
 
-/** A state machine that is the hash of all it has applied, with its configuration. */
+/** A state machine whose state is a hash of all applied entries, plus the configuration. */
 export interface Machine {
   index: number;
   term: number;
@@ -17,7 +17,7 @@ export interface Machine {
   confState: ConfState;
 }
 
-/** The state after `entry`. */
+/** Returns the state hash after applying `entry`. */
 export function mix(hash: number, entry: Entry): number {
   let h = Math.imul(hash ^ entry.index, 0x9e3779b1) ^ Math.imul(entry.term, 0x85ebca6b);
   for (const byte of entry.data) h = Math.imul(h ^ byte, 0x01000193);
@@ -32,9 +32,9 @@ export function decodeHash(data: Uint8Array): number {
   return new Uint32Array(data.slice().buffer)[0];
 }
 
-/** Stable storage that hands out a snapshot only to members of its configuration. */
+/** Stable storage that returns a snapshot only for members of the snapshot's configuration. */
 export class Disk extends MemoryStorage {
-  /** Someone needs a newer snapshot than there is. */
+  /** Whether a replica needs a newer snapshot than the current snapshot. */
   wanted = false;
 
   override snapshot(to?: number): Snapshot | null {

@@ -1,4 +1,4 @@
-// Linearizable reads without log entries: dissertation §6.4.
+// Tests ReadIndex, the protocol for linearizable reads (dissertation §6.4).
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { MessageType, Role } from "../../src/raft/mod.ts";
@@ -77,7 +77,7 @@ Deno.test("D§6.4 a read waits for the leader's first commit in its term", () =>
 Deno.test("a sole voter's read also waits for its first commit in the term", () => {
   const member = new Member(1, newStorage(confState([1])));
   member.raw.campaign();
-  // The vote counts once it is durable; then the first entry has still to be written.
+  // The vote counts once it is durable. The leader's first entry is written after that.
   member.process();
   assertEquals(member.raw.role, Role.Leader);
   member.raw.readIndex(3);

@@ -1,5 +1,5 @@
-// What Raft promises (figure 3 of the paper), and what rests on it, as checks on a running group.
-// Knows everything that ever happened in the group; throws at the first contradiction.
+// Checks Raft's safety properties (figure 3 of the paper), durability and read linearizability on a
+// running group. Records the group's full history and throws on the first violation.
 
 import { assert, assertEquals } from "@std/assert";
 import {
@@ -10,7 +10,7 @@ import {
   Role,
 } from "../../src/raft/mod.ts";
 
-/** One life of a replica, from start to crash. */
+/** One run of a replica, from start to crash. */
 export interface Incarnation {
   readonly id: number;
   readonly life: number;
@@ -19,13 +19,13 @@ export interface Incarnation {
 }
 
 export class SafetyChecks {
-  /** The leader of each term, and its life. */
+  /** Leader of each term, identified by replica and incarnation. */
   readonly #leaders = new Map<number, string>();
-  /** Term of the entry committed at each index, and the highest term that can have committed it. */
+  /** For each committed index, the entry's term and the highest term that may have committed it. */
   readonly #committed = new Map<number, { term: number; inTerm: number }>();
   /** State after each applied index. */
   readonly #states = new Map<number, number>();
-  /** For each read under way: the lowest index it may return. */
+  /** Lowest index that each pending read may return. */
   readonly #reads = new Map<number, { replica: number; atLeast: number }>();
   #highestCommit = 1;
   #readsDone = 0;
@@ -42,7 +42,7 @@ export class SafetyChecks {
     return this.#readsDone;
   }
 
-  /** To be called whenever a replica may have changed. */
+  /** Checks a replica's current state. Call this whenever the replica may have changed. */
   observe(replica: Incarnation): void {
     const { id, life, raw, disk } = replica;
     if (raw.role === Role.Leader) {
@@ -52,7 +52,7 @@ export class SafetyChecks {
         this.#leaders.set(raw.term, leader);
         this.#checkLeaderCompleteness(raw);
       } else {
-        // The same replica in another life counts as another leader: it may have forgotten entries.
+        // A new incarnation counts as a different leader, because it may have lost entries.
         assertEquals(leader, known, `election safety: two leaders in term ${raw.term}`);
       }
     }
@@ -65,7 +65,7 @@ export class SafetyChecks {
     this.#highestCommit = Math.max(this.#highestCommit, raw.committed);
   }
 
-  /** A leader has all that was committed in earlier terms. */
+  /** Checks Leader Completeness: a leader has every entry committed in earlier terms. */
   #checkLeaderCompleteness(leader: RawNode): void {
     const { firstIndex, lastIndex, term } = leader.status();
     for (const [index, committed] of this.#committed) {
@@ -74,14 +74,16 @@ export class SafetyChecks {
     }
   }
 
-  /** State machine safety: after the same index, the same state. */
+  /** Checks State Machine Safety: all replicas have the same state at the same index. */
   checkState(index: number, state: number): void {
     const known = this.#states.get(index);
     if (known !== undefined) assertEquals(state, known, `states differ after index ${index}`);
     this.#states.set(index, state);
   }
 
-  /** If two logs have an entry of the same index and term, they are the same up to there. */
+  /**
+   * Checks Log Matching: logs that share an entry's index and term are identical up to that entry.
+   */
   checkLogMatching(disks: readonly MemoryStorage[]): void {
     for (const a of disks) {
       for (const b of disks) {
@@ -97,7 +99,7 @@ export class SafetyChecks {
     }
   }
 
-  /** What leaves a replica once a write is done rests on what its disk has. */
+  /** Checks that a response released by a completed write depends only on durable state. */
   checkDurable(id: number, disk: MemoryStorage, m: Message): void {
     if (m.reject) return;
     const { hardState } = disk.initialState();
@@ -114,12 +116,14 @@ export class SafetyChecks {
     }
   }
 
-  /** Notes that a replica was asked for a read index. */
+  /** Records the start of a ReadIndex request. */
   readAsked(replica: number, context: number): void {
     this.#reads.set(context, { replica, atLeast: this.#highestCommit });
   }
 
-  /** Linearizability: the index covers all that was committed before the read was asked for. */
+  /**
+   * Checks linearizability: the read index covers every entry committed before the read started.
+   */
   readDone(replica: number, context: number, index: number): void {
     const read = this.#reads.get(context);
     if (read === undefined) return;

@@ -1,6 +1,8 @@
-// Raft's safety properties under random faults (Raft figure 3): election safety, log matching, leader
-// completeness, state machine safety; and that reads are linearizable, acknowledgements durable and a
-// healed group alive. A failure names its seed; PONTOON_TEST_SEED=N begins with it.
+// Tests Raft's safety properties (figure 3) under random faults: Election Safety, Log Matching,
+// Leader Completeness and State Machine Safety. Also checks that reads are linearizable,
+// acknowledgements are durable and a healed group makes progress.
+//
+// A failure prints its seed. Set PONTOON_TEST_SEED to start from that seed.
 
 import { assert } from "@std/assert";
 import { type GroupOptions, RandomGroup } from "./random_group.ts";
@@ -49,7 +51,7 @@ for (const [name, kind] of Object.entries(KINDS)) {
       `seeds ${first}..+${SEEDS}: ${elections} elections, ${reads} reads, ` +
         `${changes} membership changes applied`,
     );
-    // A run in which nothing happens would prove nothing.
+    // Guard against a vacuous run.
     assert(elections >= SEEDS && reads > 0 && (changes > 0 || !kind.membership));
   });
 }

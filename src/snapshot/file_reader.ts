@@ -1,5 +1,6 @@
-// Reads a snapshot file: whole chunks for loading, whole frames from an offset for sending. Trusts nothing
-// that its checksums don't cover. Off the event loop; one read at a time.
+// Reads and verifies a snapshot file, either as chunks for loading or as raw frames from an offset
+// for sending. All returned data is checksummed. Frame reads are asynchronous, and only one may be
+// in flight per reader.
 
 import { concatBytes } from "../base/bytes.ts";
 import type { Disk, DiskFile } from "../platform/ports.ts";
@@ -19,7 +20,10 @@ import { SnapshotError } from "./types.ts";
 
 const WINDOW_BYTES = 1024 * 1024;
 
-/** Reads and verifies the header, blocking; it is small. Throws SnapshotError. */
+/**
+ * Reads and verifies the header, which is small enough to read synchronously. Throws
+ * `SnapshotError`.
+ */
 export function readHeaderSync(file: DiskFile, path: string): Header {
   let bytes = new Uint8Array(HEADER_FIXED_BYTES);
   for (;;) {
@@ -40,7 +44,9 @@ export function readHeaderSync(file: DiskFile, path: string): Header {
   }
 }
 
-/** True when the file ends in a footer of its own; this proves nothing about the frames before it. */
+/**
+ * Returns true if the file ends with a footer that matches its header. Does not verify the frames.
+ */
 export function hasFooterSync(file: DiskFile, header: Header): boolean {
   const sizeBytes = file.sizeSync();
   if (sizeBytes < header.sizeBytes + FOOTER_BYTES) return false;
@@ -49,12 +55,12 @@ export function hasFooterSync(file: DiskFile, header: Header): boolean {
     isFooter(bytes, header.seed);
 }
 
-/** What lies at a frame boundary. */
+/** Result of reading at a frame boundary. */
 type Found =
   | {
     readonly kind: "frame";
     readonly frame: FrameAt;
-    /** The frame as it is in the file, header included. */
+    /** Raw bytes of the frame, including its header. */
     readonly raw: Uint8Array<ArrayBuffer>;
     readonly data: Uint8Array<ArrayBuffer>;
   }
@@ -71,10 +77,10 @@ export class SnapshotFileReader {
   #offset: number;
   #window: Uint8Array<ArrayBuffer> = new Uint8Array(0);
   #windowStart = 0;
-  /** Each window is read over the one before. */
+  /** Whether reads reuse the window's buffer, which invalidates earlier views. */
   #isReused = false;
 
-  /** Throws DiskError, or SnapshotError for a header that can't be read. */
+  /** Opens the file. Throws `DiskError`, or `SnapshotError` if the header is unreadable. */
   constructor(disk: Disk, path: string) {
     this.path = path;
     this.#file = disk.open(path);
@@ -98,11 +104,11 @@ export class SnapshotFileReader {
   }
 
   /**
-   * The state's chunks as they were written, each verified, and good until the next one is asked for. Throws
-   * SnapshotError `damaged`.
+   * Yields the verified chunks as they were written. A chunk is valid only until the next chunk is
+   * requested. Throws `SnapshotError` with code `damaged`.
    */
   async *chunks(): AsyncGenerator<Uint8Array<ArrayBuffer>> {
-    // Memory that is new to the process costs more than what is read into it.
+    // Reuse the buffer, because faulting in fresh memory costs more than the read itself.
     this.#isReused = true;
     let parts: Uint8Array<ArrayBuffer>[] = [];
     for (;;) {
@@ -142,7 +148,7 @@ export class SnapshotFileReader {
     return { kind: "frame", frame, raw, data };
   }
 
-  /** Verifies frames up to `offset`; false if no frame ends exactly there. */
+  /** Verifies and skips frames up to `offset`. Returns false if no frame ends exactly there. */
   async skipTo(offset: number): Promise<boolean> {
     while (this.#offset < offset) {
       if ((await this.next()).kind !== "frame") return false;
@@ -151,8 +157,9 @@ export class SnapshotFileReader {
   }
 
   /**
-   * The next verified whole frames as raw file bytes, at most `bytesMax` (one frame at least); the
-   * footer comes alone, and last. Throws SnapshotError `damaged`.
+   * Returns the raw bytes of the next verified frames, limited to `bytesMax` but at least one
+   * frame. The footer is returned alone as the last piece. Throws `SnapshotError` with code
+   * `damaged`.
    */
   async piece(bytesMax: number): Promise<{ bytes: Uint8Array<ArrayBuffer>; last: boolean }> {
     const start = this.#offset;
@@ -175,7 +182,10 @@ export class SnapshotFileReader {
     }
   }
 
-  /** `length` bytes at `offset`; undefined where the file ends before. The view stays valid unless windows are reused. */
+  /**
+   * Returns `length` bytes at `offset`, or undefined if the file is too short. The view stays valid
+   * unless the buffer is reused.
+   */
   async #at(offset: number, length: number): Promise<Uint8Array<ArrayBuffer> | undefined> {
     let at = offset - this.#windowStart;
     if (at < 0 || at + length > this.#window.length) {

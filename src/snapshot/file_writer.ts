@@ -1,6 +1,7 @@
-// Writes one snapshot's bytes into a temporary file in slices: a moment of encoding, a write off the event
-// loop, then a pause. The pause leaves most of the event loop, and of the disk's budget, to other work.
-// Never makes the file visible; the store does.
+// Throttled snapshot writer. It alternates between short encoding slices, asynchronous writes and
+// pauses, which leaves most of the event loop and disk bandwidth for requests.
+//
+// It writes only the temporary file. `SnapshotStore` renames the file when it is complete.
 
 import type { Clock, DiskFile } from "../platform/ports.ts";
 import {
@@ -12,20 +13,20 @@ import {
 } from "./format.ts";
 import type { SnapshotSource } from "./types.ts";
 
-/** Longest stretch of encoding before requests get their turn. */
+/** Encoding time after which the writer pauses. */
 const SLICE_MS = 1;
-/** After each ms of encoding, this many ms are left to other work: requests come in meanwhile. */
+/** Pause duration as a multiple of the preceding encoding time. */
 const PAUSE_RATIO = 3;
-/** Bytes gathered for one write. */
+/** Buffered size that triggers a write. */
 const WRITE_BYTES = 1024 * 1024;
-/** Room to begin with: a small state needs no more. */
+/** Initial buffer size, which is enough for a small snapshot. */
 const FIRST_BYTES = 64 * 1024;
-/** Bytes between two syncs: keeps each of them short, because the log syncs on the same disk. */
+/** Bytes written between syncs. Small syncs avoid delaying WAL syncs on the same disk. */
 const SYNC_EVERY_BYTES = 8 * 1024 * 1024;
 
 interface WritePace {
   readonly clock: Clock;
-  /** Upper bound of the writing rate. */
+  /** Maximum write rate. */
   readonly bytesPerSecondMax: number;
 }
 
@@ -40,7 +41,7 @@ export class SnapshotFileWriter {
   #offset = 0;
   #unsyncedBytes = 0;
 
-  /** `sync` syncs `file`, and does not return if that failed. */
+  /** Creates a writer. `sync` must sync `file` and must not return if the sync fails. */
   constructor(file: DiskFile, pace: WritePace, sync: () => Promise<void>) {
     this.#file = file;
     this.#pace = pace;
@@ -49,9 +50,9 @@ export class SnapshotFileWriter {
   }
 
   /**
-   * Writes header, frames and footer and syncs them. `abandoned` is asked between slices.
+   * Writes and syncs the header, frames and footer. Checks `abandoned` between slices.
    *
-   * @returns the file's size in bytes, or undefined when it was abandoned.
+   * @returns The file size in bytes, or undefined if the write was abandoned.
    */
   async write(source: SnapshotSource, abandoned: () => boolean): Promise<number | undefined> {
     const { clock } = this.#pace;
@@ -67,7 +68,7 @@ export class SnapshotFileWriter {
         chain.encodeFrame(this.#view, this.#length, data, !last);
         this.#length += FRAME_HEADER_BYTES + data.length;
         if (this.#length < WRITE_BYTES) continue;
-        // Waiting for the disk is no work.
+        // Time spent waiting for the disk does not count as encoding time.
         workedMs += clock.monotonicMs() - sinceMs;
         await this.#flush();
         sinceMs = clock.monotonicMs();

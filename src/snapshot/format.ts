@@ -1,23 +1,23 @@
-// Byte layout of a snapshot file: header, frames, footer. Encoding and decoding only. Integers are
-// little-endian; every byte is under some checksum.
+// Binary format of a snapshot file: a header, a sequence of frames and a footer. Integers are
+// little-endian, and every byte is covered by a checksum.
 //
 // Header:
 //
 // | offset | bytes | field                                                              |
 // | ------ | ----- | ------------------------------------------------------------------ |
 // | 0      | 8     | magic "PONTSNAP"                                                   |
-// | 8      | 4, 4  | format version; crc32 of bytes 0..12 (same place in every version) |
+// | 8      | 4, 4  | format version; crc32 of bytes 0..12 (same offset in all versions) |
 // | 16     | 4     | group                                                              |
 // | 20     | 4     | length n of the configuration, at most 1 MiB                       |
 // | 24     | 8, 8  | index, term                                                        |
 // | 40     | n     | configuration                                                      |
 // | 40+n   | 4     | crc32 of everything before; the seed of all other checksums        |
 //
-// Frame, number k counting from 0; a chunk of the state longer than a frame spans several:
+// Frame k, counting from 0. A chunk that is larger than one frame spans several frames:
 //
 // | offset | bytes | field                                                              |
 // | ------ | ----- | ------------------------------------------------------------------ |
-// | 0      | 4     | length, at most 256 KiB; bit 31: the chunk goes on in the next one |
+// | 0      | 4     | length, at most 256 KiB; bit 31: chunk continues in the next frame |
 // | 4      | 4     | crc32 of u64 k, the u32 before, and the data, seeded               |
 // | 8      |       | data                                                               |
 //
@@ -39,7 +39,7 @@ export const SNAPSHOT_FORMAT_VERSION = 1;
 export const HEADER_FIXED_BYTES = 40;
 export const FRAME_HEADER_BYTES = 8;
 export const FOOTER_BYTES = 32;
-/** A frame with its header fits what one peer frame carries of a snapshot. */
+/** Maximum data per frame, chosen so that a frame and its header fit in one transfer piece. */
 const FRAME_DATA_BYTES_MAX = SNAPSHOT_CHUNK_BYTES - FRAME_HEADER_BYTES;
 const CONF_STATE_BYTES_MAX = 1024 * 1024;
 const MAGIC = [0x50, 0x4f, 0x4e, 0x54, 0x53, 0x4e, 0x41, 0x50];
@@ -68,7 +68,7 @@ export interface Header {
 
 type HeaderReading =
   | { readonly kind: "ok"; readonly header: Header }
-  /** That many bytes from the start are needed to decide. */
+  /** More input is needed: at least `neededBytes` from the start of the file. */
   | { readonly kind: "short"; readonly neededBytes: number }
   | { readonly kind: "newer"; readonly version: number }
   | { readonly kind: "damaged" };
@@ -89,7 +89,7 @@ export function encodeHeader(metadata: SnapshotMetadata): Uint8Array<ArrayBuffer
   return bytes;
 }
 
-/** Reads the header that `bytes` begin with. */
+/** Decodes the header at the start of `bytes`. */
 export function decodeHeader(bytes: Uint8Array): HeaderReading {
   if (bytes.length < HEADER_FIXED_BYTES) return { kind: "short", neededBytes: HEADER_FIXED_BYTES };
   const view = viewOf(bytes);
@@ -114,13 +114,13 @@ export function decodeHeader(bytes: Uint8Array): HeaderReading {
   return { kind: "ok", header: { metadata, sizeBytes: end + 4, seed } };
 }
 
-/** What a writer or a verifier carries from frame to frame. */
+/** Running frame count, size and checksum of a file that is being written or verified. */
 export class FrameChain {
   readonly seed: number;
   frameCount = 0;
   dataBytes = 0;
   #digest = 0;
-  /** u64 number and u32 length word of the frame at hand, then its checksum. */
+  /** Scratch space for the current frame's u64 number, u32 length word and checksum. */
   readonly #scratch = new Uint8Array(16);
   readonly #view = viewOf(this.#scratch);
 
@@ -136,7 +136,7 @@ export class FrameChain {
     new Uint8Array(into.buffer, into.byteOffset + offset + FRAME_HEADER_BYTES).set(data);
   }
 
-  /** Takes the frame at hand into account if its checksum holds. */
+  /** Adds a frame to the chain if its checksum is valid. Otherwise returns false with no effect. */
   accept(frame: FrameAt, data: Uint8Array): boolean {
     const before = { count: this.frameCount, bytes: this.dataBytes, digest: this.#digest };
     if (this.#advance(frame.word, data) === frame.checksum) return true;
@@ -168,7 +168,7 @@ export class FrameChain {
     return bytes;
   }
 
-  /** True when `footer` closes exactly the frames seen so far. */
+  /** Returns true if `footer` matches exactly the frames seen so far. */
   closedBy(footer: Uint8Array): boolean {
     return this.encodeFooter().every((byte, i) => footer[i] === byte);
   }
@@ -181,7 +181,10 @@ export interface FrameAt {
   readonly continues: boolean;
 }
 
-/** The frame header at `offset`, "footer", or undefined for a length that no writer writes. */
+/**
+ * Decodes the frame header at `offset`. Returns "footer" at the footer, or undefined if the length
+ * is invalid.
+ */
 export function frameAt(bytes: Uint8Array, offset: number): FrameAt | "footer" | undefined {
   const view = viewOf(bytes);
   const word = view.getUint32(offset, true);
@@ -192,7 +195,7 @@ export function frameAt(bytes: Uint8Array, offset: number): FrameAt | "footer" |
   return { word, checksum, dataBytes, continues: (word & CONTINUES) !== 0 };
 }
 
-/** Whether 32 bytes are some footer of a file with this seed. */
+/** Returns true if `bytes` is a valid footer for a file with this seed. */
 export function isFooter(bytes: Uint8Array, seed: number): boolean {
   if (bytes.length !== FOOTER_BYTES) return false;
   const view = viewOf(bytes);
@@ -200,7 +203,7 @@ export function isFooter(bytes: Uint8Array, seed: number): boolean {
     view.getUint32(4, true) === crc32(bytes.subarray(8), seed);
 }
 
-/** Splits a chunk into what frames carry; an empty chunk is one empty frame. */
+/** Splits a chunk into frame payloads. An empty chunk becomes one empty frame. */
 export function* frameParts(chunk: Uint8Array): Generator<{ data: Uint8Array; last: boolean }> {
   if (chunk.length === 0) yield { data: NO_BYTES, last: true };
   for (let at = 0; at < chunk.length; at += FRAME_DATA_BYTES_MAX) {

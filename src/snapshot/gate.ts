@@ -1,5 +1,5 @@
-// Lets a bounded number of long jobs run at a time, in the order in which they came. Owns only the waiting:
-// a job that throws gives its place up like any other.
+// FIFO counting semaphore that limits the number of concurrent long-running jobs. A job releases
+// its permit whether it returns or throws.
 
 import { assert } from "../base/assert.ts";
 
@@ -13,19 +13,19 @@ export class Gate {
     this.#runningMax = runningMax;
   }
 
-  /** Jobs that wait for a place. */
+  /** Number of jobs waiting for a permit. */
   get waiting(): number {
     return this.#waiting.length;
   }
 
-  /** Runs `job` when its turn comes, at once if there is a place. */
+  /** Acquires a permit and runs `job`. The job starts immediately if a permit is free. */
   async run<T>(job: () => Promise<T>): Promise<T> {
     if (this.#running < this.#runningMax) this.#running++;
     else await new Promise<void>((resolve) => this.#waiting.push(resolve));
     try {
       return await job();
     } finally {
-      // The place goes over to the next one, or is free.
+      // Pass the permit directly to the next waiter, if there is one.
       const next = this.#waiting.shift();
       if (next === undefined) this.#running--;
       else next();

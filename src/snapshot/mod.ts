@@ -1,4 +1,5 @@
-// Snapshot files and their transfer. Start reading at store.ts; format.ts has the byte layout.
+// Raft snapshot files and their transfer between nodes. Start with `store.ts`. The byte layout is
+// in `format.ts`.
 
 export { Gate } from "./gate.ts";
 export * from "./types.ts";

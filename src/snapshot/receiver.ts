@@ -1,5 +1,7 @@
-// The receiving side of transfers: gathers verified frames in a part file, resumes one that is there, and
-// installs it when its footer fits. A file that fails any check never gets its final name.
+// Receiver side of a resumable snapshot transfer.
+//
+// It appends verified frames to a `.part` file, resuming from an existing file if possible, and
+// installs the file once the footer matches. A file that fails any check never gets its final name.
 
 import type { PartitionId } from "../base/ids.ts";
 import { type Clock, DiskError, type DiskFile } from "../platform/ports.ts";
@@ -23,17 +25,17 @@ import {
 } from "./transfer.ts";
 import { SnapshotError, type SnapshotFile, type SnapshotMetadata } from "./types.ts";
 
-/** Transfers received at once; one more is refused as busy, and tried again by its sender. */
+/** Maximum number of concurrent transfers. Further offers are rejected as `busy` and retried. */
 const RECEIVING_MAX = 8;
-/** A transfer without a piece for this long gives its place to another one. */
+/** Time without a piece after which a transfer is dropped when a new offer arrives. */
 const IDLE_MS_MAX = 10_000;
 
 interface ReceiverOptions {
   readonly store: SnapshotStore;
   readonly clock: Clock;
-  /** Whether this node has a replica that could use the state. */
+  /** Returns true if this node has a replica that can use the snapshot. */
   readonly isWanted: (metadata: SnapshotMetadata) => boolean;
-  /** A received file is durable. `context` is what the sender's replica sent along. */
+  /** Called once a received file is durable, with the `context` from the sender's offer. */
   readonly onInstalled: (file: SnapshotFile, context: Uint8Array) => void;
 }
 
@@ -51,7 +53,7 @@ interface Incoming {
 export class SnapshotReceiver {
   readonly #options: ReceiverOptions;
   readonly #incoming = new Map<PartitionId, Incoming>();
-  /** Messages of one group are handled one after the other. */
+  /** Tail of each group's promise chain, which serializes the handling of its messages. */
   readonly #turns = new Map<PartitionId, Promise<void>>();
 
   constructor(options: ReceiverOptions) {
@@ -59,8 +61,8 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Takes a message of node `from`; `reply` sends on the link back. Pieces of transfers that were not
-   * accepted are dropped.
+   * Handles a message from node `from`. `reply` sends a response to that node. Pieces of unknown
+   * transfers are dropped.
    */
   receive(from: string, message: ToReceiver, reply: (message: ToSender) => void): void {
     const group = message.kind === "offer" ? message.metadata.group : this.#groupOf(from, message);
@@ -78,7 +80,7 @@ export class SnapshotReceiver {
     this.#turns.set(group, turn);
   }
 
-  /** Ends what is being received from a node whose link broke; part files stay. */
+  /** Aborts all transfers from a disconnected node. Their `.part` files are kept for resuming. */
   linkLost(from: string): void {
     for (const incoming of [...this.#incoming.values()]) {
       if (incoming.from === from) this.#drop(incoming);
@@ -105,7 +107,8 @@ export class SnapshotReceiver {
     const earlier = this.#incoming.get(metadata.group);
     if (earlier !== undefined) {
       this.#drop(earlier);
-      // As a rule that transfer is a former leader's. Without a refusal its sender would wait until it gives up.
+      // The earlier transfer usually comes from a former leader. Reject it so that its sender does
+      // not wait for a timeout.
       if (earlier.from !== from || earlier.offer.transfer !== transfer) {
         earlier.reply({ kind: "refuse", transfer: earlier.offer.transfer, reason: "busy" });
       }
@@ -138,7 +141,7 @@ export class SnapshotReceiver {
     return this.#incoming.size < RECEIVING_MAX;
   }
 
-  /** Cuts the part file back to its last whole frame, or begins it. */
+  /** Truncates the `.part` file after its last valid frame, or creates a new file. */
   async #resume(
     path: string,
     metadata: SnapshotMetadata,
@@ -197,7 +200,7 @@ export class SnapshotReceiver {
     incoming.reply({ kind: "done", transfer: offer.transfer });
   }
 
-  /** What was received so far is of no use. */
+  /** Rejects the transfer and discards the data received so far. */
   #refuse(incoming: Incoming, reason: Refuse["reason"]): void {
     this.#drop(incoming);
     this.#options.store.discard(incoming.path);
@@ -212,7 +215,7 @@ export class SnapshotReceiver {
   }
 }
 
-/** Whole frames back to back, each with a checksum that holds. */
+/** Adds the frames in `bytes` to the chain. Returns false if any is incomplete or corrupt. */
 function acceptFrames(bytes: Uint8Array, chain: FrameChain): boolean {
   for (let offset = 0; offset < bytes.length;) {
     if (offset + FRAME_HEADER_BYTES > bytes.length) return false;

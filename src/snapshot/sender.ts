@@ -1,5 +1,6 @@
-// Drives the sender's half of one transfer: reads verified pieces off the event loop, keeps to the window
-// and to the byte rate, and ends in one verdict. Knows no link; `send` puts a message on one.
+// Sender side of a resumable snapshot transfer. It reads verified pieces asynchronously, applies a
+// sliding window and a rate limit, and reports a single outcome. The caller supplies the transport
+// through `send`.
 
 import { SNAPSHOT_CHUNK_BYTES } from "../base/limits.ts";
 import type { Clock, Disk, TimerHandle } from "../platform/ports.ts";
@@ -12,29 +13,32 @@ const DEFAULT_SEND_LIMITS: SendLimits = {
   bytesPerSecondMax: 32 * 1024 * 1024,
   replyTimeoutMs: 10_000,
 };
-/** An offer without an answer is repeated: the receiver may hear us before it has a link to answer on. */
+/**
+ * Interval between offer retries. The receiver may get an offer before it has a link on which to
+ * reply.
+ */
 const OFFER_INTERVAL_MS = 1000;
-/** After the link's queue was full. */
+/** Delay before retrying when the link's send queue is full. */
 const LINK_BUSY_PAUSE_MS = 20;
 
 interface SenderOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly file: SnapshotFile;
-  /** Distinct for every transfer between the same two nodes. */
+  /** Transfer ID, unique for each pair of nodes. */
   readonly transfer: number;
-  /** Handed to the receiver's owner when the file is installed. */
+  /** Opaque data passed to the receiver's `onInstalled` callback. */
   readonly context: Uint8Array;
   readonly limits?: SendLimits;
-  /** False when the link took nothing; it is tried again. */
+  /** Sends a message. Returns false if the link cannot accept it, and the sender then retries. */
   readonly send: (message: ToReceiver) => boolean;
 }
 
-/** How a transfer ended. */
+/** Result of a transfer. */
 export interface SendOutcome {
   readonly delivered: boolean;
   readonly reason: string;
-  /** This node's file is damaged: mark it, and write a new snapshot. */
+  /** Whether the local file is corrupt. If so, the caller must mark it and write a new snapshot. */
   readonly damaged: boolean;
 }
 
@@ -55,7 +59,7 @@ export class SnapshotSender {
     this.#state = new SendState(options.transfer, limits, options.clock.monotonicMs());
   }
 
-  /** How much of the file was handed to the link, or was at the receiver before. */
+  /** File offset sent so far, including any prefix that the receiver already had. */
   get sentBytes(): number {
     return this.#sentBytes;
   }
@@ -65,13 +69,13 @@ export class SnapshotSender {
     this.#wake?.();
   }
 
-  /** The link broke or the sender no longer leads. */
+  /** Aborts the transfer, for example after a link failure or a loss of leadership. */
   cancel(reason: string): void {
     this.#state.fail(reason);
     this.#wake?.();
   }
 
-  /** Runs the transfer to its end; never rejects but for broken invariants. Call it once. */
+  /** Runs the transfer to completion and reports failures in the result. Call this only once. */
   async run(): Promise<SendOutcome> {
     const { disk, file, transfer, context, clock, send } = this.#options;
     const { metadata, sizeBytes } = file;
@@ -101,7 +105,7 @@ export class SnapshotSender {
     }
   }
 
-  /** Returns the reader, a new one if it had to go back. */
+  /** Sends the piece at `offset`. Returns the reader, which is reopened if it had to rewind. */
   async #sendPiece(current: SnapshotFileReader, offset: number): Promise<SnapshotFileReader> {
     const { disk, file, transfer, clock, send } = this.#options;
     let reader = current;
@@ -123,7 +127,7 @@ export class SnapshotSender {
     return reader;
   }
 
-  /** Until `delayMs` have passed or something came in. */
+  /** Waits for `delayMs`, or until a reply or cancellation arrives. */
   #sleep(delayMs: number): Promise<void> {
     return new Promise((resolve) => {
       this.#wake = () => {

@@ -1,6 +1,8 @@
-// The node's snapshot files: written in the background, received from leaders, found again at start, and
-// removed when a newer one is in the log. A file under its final name is complete and durable; every
-// other file in the folder is a leftover. Never removes a file that the log may still point to.
+// Manages a node's snapshot files: writes them in the background, installs received files,
+// rediscovers them at startup and deletes superseded files.
+//
+// A file is written under a temporary name, synced and then renamed, so a `.snap` file is always
+// complete and durable. An old file is deleted only after the WAL durably records a newer snapshot.
 
 import type { LogIndex, PartitionId, Term } from "../base/ids.ts";
 import { type Clock, type Disk, type DiskFile, type Log, type Process } from "../platform/ports.ts";
@@ -14,9 +16,9 @@ import {
   type SnapshotSource,
 } from "./types.ts";
 
-/** Snapshots written at a time: a large one must not keep all small ones waiting. */
+/** Maximum number of concurrent writes. With two, a large snapshot cannot block small ones. */
 const SNAPSHOT_WRITES_MAX = 2;
-/** Default bound of the rate at which each is written: the log's syncs share the disk. */
+/** Default write rate limit per snapshot. It protects WAL syncs on the same disk. */
 const WRITE_BYTES_PER_SECOND_MAX = 32 * 1024 * 1024;
 const NAME = /^(\d+)-(\d{16})-(\d+)\.snap$/;
 
@@ -25,14 +27,14 @@ interface SnapshotStoreOptions {
   readonly clock: Clock;
   readonly log: Log;
   readonly process: Process;
-  /** Folder of the files within the data directory. */
+  /** Snapshot folder, relative to the data directory. */
   readonly folder?: string;
   readonly writeBytesPerSecondMax?: number;
-  /** A snapshot of this node's own state has become durable; how long that took. */
+  /** Called with the elapsed time when a locally written snapshot becomes durable. */
   readonly onWritten?: (durationMs: number) => void;
 }
 
-/** Final and temporary names of one snapshot. */
+/** Returns the base file name of a snapshot, without an extension. */
 function nameOf(group: PartitionId, index: LogIndex, term: Term): string {
   return `${group}-${String(index).padStart(16, "0")}-${term}`;
 }
@@ -40,10 +42,10 @@ function nameOf(group: PartitionId, index: LogIndex, term: Term): string {
 export class SnapshotStore {
   readonly #options: SnapshotStoreOptions;
   readonly #folder: string;
-  /** Per group, oldest first. *Invariant:* every file here was durable when it was added. */
+  /** Files of each group, oldest first. *Invariant:* every file was durable when it was added. */
   readonly #files = new Map<PartitionId, SnapshotFile[]>();
   readonly #writing = new Set<PartitionId>();
-  /** Groups whose snapshots fall due together take turns. */
+  /** Semaphore that limits concurrent writes across groups. */
   readonly #gate = new Gate(SNAPSHOT_WRITES_MAX);
   #closed = false;
 
@@ -53,10 +55,10 @@ export class SnapshotStore {
   }
 
   /**
-   * Finds the files of earlier runs and checks their headers and footers; their bodies are verified when
-   * they are read. Unfinished writes are removed; unfinished transfers stay, to be resumed.
+   * Opens the store and checks the header and footer of each existing file. Bodies are verified
+   * when they are read. Deletes unfinished writes, but keeps unfinished transfers for resuming.
    *
-   * @throws SnapshotError `newer-version`, naming the file; DiskError.
+   * @throws `SnapshotError` with code `newer-version`, or `DiskError`.
    */
   static open(options: SnapshotStoreOptions): SnapshotStore {
     const store = new SnapshotStore(options);
@@ -71,7 +73,7 @@ export class SnapshotStore {
       if (file === undefined) log.log("error", "a snapshot file is damaged", { path });
       else store.#add(file);
     }
-    // A file that was renamed right before a crash must not vanish in a later power cut.
+    // Sync the directory so that a rename just before a process crash survives a later power loss.
     disk.syncDirectorySync(store.#folder);
     return store;
   }
@@ -104,21 +106,22 @@ export class SnapshotStore {
     this.#options.log.log("debug", "snapshot file is there", { group, index });
   }
 
-  /** The group's newest file that is not known to be damaged. */
+  /** Returns the group's newest file that is not known to be damaged. */
   latest(group: PartitionId): SnapshotFile | undefined {
     return this.#files.get(group)?.at(-1);
   }
 
-  /** The file of exactly this state, if it is there and not known to be damaged. */
+  /** Returns the file at exactly `index`, unless it is missing or known to be damaged. */
   find(group: PartitionId, index: LogIndex): SnapshotFile | undefined {
     return this.#files.get(group)?.find((file) => file.metadata.index === index);
   }
 
   /**
-   * Writes a state in the background; resolves when the file is durable under its final name. The log may
-   * be told then, and only when the log's record is durable may older ones go (`removeOlder`).
+   * Writes a snapshot in the background and resolves once it is durable under its final name. The
+   * caller then records it in the WAL, and may call `removeOlder` once that record is durable.
    *
-   * @throws DiskError `no-space`; SnapshotError `abandoned` when the store was closed meanwhile.
+   * @throws `DiskError` with code `no-space`, or `SnapshotError` with code `abandoned` if the store
+   * is closed or the group is already writing a snapshot.
    */
   async write(source: SnapshotSource): Promise<SnapshotFile> {
     const { group } = source.metadata;
@@ -156,7 +159,7 @@ export class SnapshotStore {
     }
   }
 
-  /** Gives a complete, synced file its final name, durably, and makes it the group's newest. */
+  /** Durably renames a complete, synced file to its final name and registers it. */
   async install(
     temporary: string,
     metadata: SnapshotMetadata,
@@ -170,12 +173,12 @@ export class SnapshotStore {
     return file;
   }
 
-  /** Where a transfer gathers what it received of this snapshot. */
+  /** Returns the path at which a transfer stores the partially received snapshot. */
   partPath(metadata: SnapshotMetadata): string {
     return `${this.#folder}/${this.#name(metadata)}.part`;
   }
 
-  /** Removes unfinished transfers of the group, `except` one. */
+  /** Removes the group's unfinished transfers, other than the path `except`. */
   removeParts(group: PartitionId, except?: string): void {
     for (const name of this.#options.disk.list(this.#folder)) {
       const path = `${this.#folder}/${name}`;
@@ -185,7 +188,7 @@ export class SnapshotStore {
     }
   }
 
-  /** Removes an unfinished file; one that can't be removed now is removed at the next start or offer. */
+  /** Removes an unfinished file. If that fails, the next startup or offer removes it. */
   discard(path: string): void {
     try {
       this.#options.disk.remove(path);
@@ -198,7 +201,7 @@ export class SnapshotStore {
     return this.#options.disk;
   }
 
-  /** Syncs a file; a failure ends the process (RULES 6). */
+  /** Syncs a file. A failure terminates the process (invariant: failed-sync-is-fatal). */
   sync(file: DiskFile): Promise<void> {
     return this.#orFatal(file.sync());
   }
@@ -210,15 +213,16 @@ export class SnapshotStore {
       try {
         this.#options.process.fatal("Cannot sync a snapshot", cause);
       } catch {
-        // A simulated process ends by throwing; nothing that waits here may go on.
+        // In simulation, `fatal` throws instead of exiting. Never resolve, so that no caller
+        // continues.
         await new Promise<never>(() => {});
       }
     }
   }
 
   /**
-   * Reads the file's chunks, each verified, and good until the next one is asked for. Throws SnapshotError
-   * `damaged`; then `markDamaged` it.
+   * Yields the file's verified chunks. A chunk is valid only until the next chunk is requested.
+   * Throws `SnapshotError` with code `damaged`, after which the caller must call `markDamaged`.
    */
   async *read(file: SnapshotFile): AsyncGenerator<Uint8Array<ArrayBuffer>> {
     const reader = new SnapshotFileReader(this.#options.disk, file.path);
@@ -229,7 +233,7 @@ export class SnapshotStore {
     }
   }
 
-  /** Reads the whole file; false if it is damaged or gone. */
+  /** Verifies the entire file. Returns false if it is damaged or missing. */
   async verify(file: SnapshotFile): Promise<boolean> {
     try {
       for await (const _chunk of this.read(file));
@@ -239,7 +243,7 @@ export class SnapshotStore {
     }
   }
 
-  /** The file turned out to be damaged: it is neither loaded nor sent any more. */
+  /** Marks a file as damaged, so that it is no longer loaded or sent. */
   markDamaged(file: SnapshotFile): void {
     const { group } = file.metadata;
     const files = this.#files.get(group) ?? [];
@@ -247,7 +251,10 @@ export class SnapshotStore {
     this.#options.log.log("error", "a snapshot file is damaged", { path: file.path });
   }
 
-  /** The log's record of the snapshot at `index` is durable: older files of the group go. */
+  /**
+   * Deletes the group's files older than `index`. The WAL's record of the snapshot at `index` must
+   * be durable.
+   */
   removeOlder(group: PartitionId, index: LogIndex): void {
     const { disk } = this.#options;
     const files = this.#files.get(group) ?? [];
@@ -260,7 +267,7 @@ export class SnapshotStore {
     }
   }
 
-  /** The group's replica is gone: all its files go. */
+  /** Deletes all files of a group whose replica was removed. */
   removeGroup(group: PartitionId): void {
     this.removeParts(group);
     this.#files.delete(group);
@@ -269,7 +276,7 @@ export class SnapshotStore {
     }
   }
 
-  /** Writes under way are abandoned. */
+  /** Abandons all writes in progress. */
   close(): void {
     this.#closed = true;
   }

@@ -1,24 +1,24 @@
-// The protocol by which a snapshot file crosses to another node, as values: an offer, pieces of whole
-// verified frames, acknowledgements at frame boundaries. Pure: no file, no link, no clock.
+// Snapshot transfer protocol: a resumable go-back-N sliding window, implemented as pure state
+// machines. Pieces consist of complete frames, and acknowledgements are cumulative.
 //
 //   sender                                      receiver
 //   offer {transfer, metadata, size, context} ->
-//                                            <- accept {transfer, offset}     resumes where it broke off
-//   piece {transfer, offset, bytes, last}    ->                               up to the window unacknowledged
-//                                            <- accept {transfer, offset}     after each; a gap repeats it
-//   …the last piece is the file's footer     ->
-//                                            <- done {transfer}               installed, durable
-//                                            <- refuse {transfer, reason}     at any time
+//                                            <- accept {transfer, offset}   offset to resume from
+//   piece {transfer, offset, bytes, last}    ->                             limited by the window
+//                                            <- accept {transfer, offset}   duplicated after a gap
+//   piece with the file's footer (last)      ->
+//                                            <- done {transfer}             installed and durable
+//                                            <- refuse {transfer, reason}   possible at any time
 
 import type { SnapshotMetadata } from "./types.ts";
 
 export interface Offer {
   readonly kind: "offer";
-  /** Tells this attempt from other ones between the same two nodes. */
+  /** Transfer ID, unique for each pair of nodes. */
   readonly transfer: number;
   readonly metadata: SnapshotMetadata;
   readonly sizeBytes: number;
-  /** The sender's replica gives this to the receiving replica when the file is installed. */
+  /** Opaque data from the sending replica, delivered to the receiving replica on installation. */
   readonly context: Uint8Array;
 }
 
@@ -30,7 +30,7 @@ export interface Piece {
   readonly last: boolean;
 }
 
-/** The receiver holds everything before `offset` and wants what follows. */
+/** Cumulative acknowledgement: the receiver has all bytes before `offset`. */
 interface Accept {
   readonly kind: "accept";
   readonly transfer: number;
@@ -52,35 +52,35 @@ export type ToReceiver = Offer | Piece;
 export type ToSender = Accept | Done | Refuse;
 export type TransferMessage = ToReceiver | ToSender;
 
-/** What the sender should do next. */
+/** The sender's next action. */
 type SendStep =
-  /** Read a piece at `offset` and report it by `sent`. */
+  /** Send the piece at `offset` and then call `sent`. */
   | { readonly kind: "send"; readonly offset: number }
-  /** Nothing before this moment (ms on the caller's clock): the budget is spent. */
+  /** Wait until `untilMs` on the caller's clock, because of the rate limit. */
   | { readonly kind: "pause"; readonly untilMs: number }
-  /** Nothing before a reply. */
+  /** Wait for a reply. */
   | { readonly kind: "wait" }
   | { readonly kind: "ended"; readonly delivered: boolean; readonly reason: string };
 
 export interface SendLimits {
-  /** Bytes sent and not acknowledged. */
+  /** Maximum number of unacknowledged bytes. */
   readonly windowBytes: number;
   readonly bytesPerSecondMax: number;
-  /** Without a reply for this long the transfer has failed. */
+  /** Time without a reply after which the transfer fails. */
   readonly replyTimeoutMs: number;
 }
 
-/** The sender's half of one transfer. Times come from its caller. */
+/** Sender's state machine for one transfer. The caller supplies the time. */
 export class SendState {
   readonly transfer: number;
   readonly #limits: SendLimits;
-  /** Undefined until the receiver has said where to begin. */
+  /** Next offset to send, or undefined until the receiver accepts the offer. */
   #next: number | undefined;
   #acknowledged = 0;
   #sentLast = false;
   #ended: { readonly delivered: boolean; readonly reason: string } | undefined;
   #lastReplyMs: number;
-  /** The budget allows the next piece from this moment on. */
+  /** Earliest time at which the rate limit allows the next piece. */
   #budgetMs: number;
 
   constructor(transfer: number, limits: SendLimits, nowMs: number) {
@@ -90,7 +90,7 @@ export class SendState {
     this.#budgetMs = nowMs;
   }
 
-  /** Whether the receiver has said where to begin. */
+  /** Whether the receiver has accepted the offer. */
   get accepted(): boolean {
     return this.#next !== undefined;
   }
@@ -111,7 +111,7 @@ export class SendState {
         return;
       case "accept":
         if (this.#next === undefined) this.#next = reply.offset;
-        // The receiver names the same place twice: what was sent from there did not arrive whole. Go back.
+        // A duplicate acknowledgement means that a piece was lost, so resend from that offset.
         else if (reply.offset === this.#acknowledged && this.#next > reply.offset) {
           this.#next = reply.offset;
           this.#sentLast = false;
@@ -132,9 +132,9 @@ export class SendState {
     return { kind: "send", offset: this.#next };
   }
 
-  /** A piece from `offset` was handed to the link. */
+  /** Records that the piece at `offset` was passed to the link. */
   sent(offset: number, lengthBytes: number, last: boolean, nowMs: number): void {
-    if (offset !== this.#next) return; // the receiver went back meanwhile
+    if (offset !== this.#next) return; // the transfer was rewound during the read
     this.#next = offset + lengthBytes;
     this.#sentLast = last;
     const costMs = 1000 * lengthBytes / this.#limits.bytesPerSecondMax;
@@ -146,11 +146,14 @@ export class SendState {
   }
 }
 
-/** The receiver's half: where it is, and when it has to say so. */
+/** Receiver's state machine, which tracks the next expected offset and reports gaps. */
 export class ReceiveState {
   readonly transfer: number;
   #expected: number;
-  /** A gap is reported once. If that reply is lost, the sender's timeout ends the transfer. */
+  /**
+   * Whether the current gap was reported. It is reported only once, so the sender times out if that
+   * reply is lost.
+   */
   #gapReported = false;
 
   constructor(transfer: number, expected: number) {
@@ -158,12 +161,15 @@ export class ReceiveState {
     this.#expected = expected;
   }
 
-  /** Everything before this offset is held. */
+  /** Next expected offset. All earlier bytes have been received. */
   get expected(): number {
     return this.#expected;
   }
 
-  /** `take` the piece and call `took`; `drop` it; or drop it and `reply` where to go on. */
+  /**
+   * Classifies a piece. For "take", store it and call `took`. For "drop", ignore it. For "reply",
+   * ignore it and send `accept()` to report the gap.
+   */
   judge(piece: Piece): "take" | "drop" | "reply" {
     if (piece.transfer !== this.transfer || piece.offset < this.#expected) return "drop";
     if (piece.offset === this.#expected) return "take";

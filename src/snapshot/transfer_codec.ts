@@ -1,4 +1,4 @@
-// Bytes of the transfer's messages, for links that carry opaque bodies. Encoding and decoding only.
+// Binary encoding of snapshot transfer messages, which peer links carry as opaque payloads.
 //
 // | kind   | byte 0 | then, little-endian                                                        |
 // | ------ | ------ | -------------------------------------------------------------------------- |
@@ -11,7 +11,7 @@
 import type { Refuse, TransferMessage } from "./transfer.ts";
 
 const KIND = { offer: 1, piece: 2, accept: 3, done: 4, refuse: 5 } as const;
-/** Two configurations with the most replicas that there may be take far less. */
+/** Maximum size of an encoded configuration. The largest joint configuration is far smaller. */
 const CONF_STATE_BYTES_MAX = 64 * 1024;
 const REASONS: readonly Refuse["reason"][] = ["busy", "no-space", "damaged", "not-wanted"];
 
@@ -66,7 +66,7 @@ function messageBytes(message: TransferMessage): number {
   }
 }
 
-/** The message, or undefined for bytes that no encoder wrote. Views into `bytes` are returned. */
+/** Decodes a message, or returns undefined if it is malformed. A piece aliases `bytes`. */
 export function decodeTransferMessage(bytes: Uint8Array): TransferMessage | undefined {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (bytes.length < 9) return undefined;
@@ -124,7 +124,7 @@ export function decodeTransferMessage(bytes: Uint8Array): TransferMessage | unde
   }
 }
 
-/** The number at `at`, if it is a whole one in 0..2^53-1. */
+/** Reads the f64 at `at`, or returns undefined if it is not a non-negative safe integer. */
 function wholeNumber(view: DataView, at: number): number | undefined {
   const value = view.getFloat64(at, true);
   return Number.isSafeInteger(value) && value >= 0 ? value : undefined;

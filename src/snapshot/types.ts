@@ -1,18 +1,18 @@
-// The types that the snapshot folder shares with others. The state machine decides how a state looks inside
-// its chunks, and the replica how its configuration is encoded.
+// Public types of the snapshot module. Chunk contents and the encoded configuration are opaque
+// here: the state machine and the replica define them.
 
 import type { LogIndex, PartitionId, Term } from "../base/ids.ts";
 
-/** Which state a snapshot holds: everything applied up to `index`. */
+/** Identity of a snapshot, which contains the state after applying `index`. */
 export interface SnapshotMetadata {
   readonly group: PartitionId;
   readonly index: LogIndex;
   readonly term: Term;
-  /** The configuration at `index`, opaque. */
+  /** Encoded Raft configuration at `index`. */
   readonly confState: Uint8Array;
 }
 
-/** A frozen state to be written. `chunks` is pulled in slices while the live state goes on. */
+/** An immutable view of the state. `chunks` is consumed gradually while the live state changes. */
 export interface SnapshotSource {
   readonly metadata: SnapshotMetadata;
   chunks(): Iterator<Uint8Array>;
@@ -21,12 +21,15 @@ export interface SnapshotSource {
 /** A durable, complete snapshot file. */
 export interface SnapshotFile {
   readonly metadata: SnapshotMetadata;
-  /** Within the data directory. */
+  /** Path relative to the data directory. */
   readonly path: string;
   readonly sizeBytes: number;
 }
 
-/** `damaged`: bytes that no writer wrote. `newer-version`: written by a newer program. */
+/**
+ * Reason for a snapshot error: the file is corrupt (`damaged`), it has a newer format
+ * (`newer-version`), or the write was cancelled (`abandoned`).
+ */
 export type SnapshotErrorCode = "damaged" | "newer-version" | "abandoned";
 
 export class SnapshotError extends Error {

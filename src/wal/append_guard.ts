@@ -1,12 +1,12 @@
-// Asserts, before a record goes into the batch, what every reader of the log relies on: no gap in a group's entries, no
-// term that runs back, no replica under an id that was deleted. Keeps each group's last index and term.
+// Asserts the WAL's invariants before a record is added to a batch: a group's entries have no gaps,
+// its term never decreases, and a deleted replica ID is never reused.
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex, PartitionId, ReplicaId, Term } from "../base/ids.ts";
 import type { LogState } from "./log_state.ts";
 import type { GroupAppend, SnapshotMarker } from "./types.ts";
 
-/** The end and the term of a group's log, the records in the present batch included. */
+/** Last index and current term of a group, including records that are not yet written. */
 interface Tip {
   readonly replicaId: ReplicaId;
   lastIndex: LogIndex;
@@ -49,7 +49,7 @@ export class AppendGuard {
     this.#tip(group);
   }
 
-  /** Whether a tombstone refuses the replica. */
+  /** Returns true if a tombstone covers the replica ID. */
   isBuried(group: PartitionId, replicaId: ReplicaId): boolean {
     return replicaId <= (this.#buried.get(group) ?? 0);
   }

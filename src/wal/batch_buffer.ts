@@ -1,5 +1,5 @@
-// The bytes of the next batch: records are copied in when they are appended, and sealed when the batch is written. Owns
-// the buffer and its growth; knows nothing of files.
+// Growable buffer that encodes WAL records into the frames of the next batch. `LogWriter` adds the
+// checksums and the commit frame when it writes the batch.
 
 import { assert } from "../base/assert.ts";
 import type { PartitionId } from "../base/ids.ts";
@@ -18,7 +18,7 @@ import {
 import type { Entry, HardState, SnapshotMarker } from "./types.ts";
 
 const INITIAL_BYTES = 16 * 1024;
-/** A buffer that has grown beyond this is freed when it is empty. */
+/** Maximum capacity retained by `clear`. A larger buffer is released. */
 const KEPT_BYTES_MAX = 4 * 1024 * 1024;
 
 export class BatchBuffer {
@@ -27,7 +27,7 @@ export class BatchBuffer {
   /** Bytes in use; always a multiple of 8. */
   length = 0;
 
-  /** Makes room for `more` bytes after `length`. */
+  /** Ensures capacity for `more` bytes after `length`. */
   reserve(more: number): void {
     if (this.length + more <= this.bytes.length) return;
     let capacity = this.bytes.length * 2;
@@ -45,7 +45,9 @@ export class BatchBuffer {
     this.view = viewOf(this.bytes);
   }
 
-  /** Opens a frame and returns its payload's offset; the caller fills every payload byte. */
+  /**
+   * Starts a frame and returns the offset of its payload. The caller must fill every payload byte.
+   */
   begin(type: FrameType, group: number, payloadBytes: number): number {
     const total = aligned(FRAME_HEADER_BYTES + payloadBytes);
     this.reserve(total);
@@ -56,7 +58,7 @@ export class BatchBuffer {
     return payload;
   }
 
-  /** Copies a whole frame, padding included. */
+  /** Appends encoded frames, including their padding. */
   copyFrame(frame: Uint8Array): void {
     this.reserve(frame.length);
     this.bytes.set(frame, this.length);

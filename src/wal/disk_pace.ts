@@ -1,13 +1,13 @@
-// Whether a disk is slow for longer than a hiccup, by how long its syncs take. Pure. Its verdict ends long after the
-// last slow sync: a disk that is slow now and then must not be trusted in between.
+// Detects a persistently slow disk from its sync latency, with hysteresis. The disk stays marked as
+// slow long after the last slow sync, so that an intermittently slow disk does not flap.
 
-/** A sync that takes this long is felt: clients wait for it. */
+/** Minimum duration of a slow sync. Clients notice a delay of this length. */
 export const SLOW_SYNC_MS = 500;
-/** One slow sync can be a neighbour's; two this close together are the disk. */
+/** Window within which two slow syncs mark the disk as slow. One may be caused by a neighbour. */
 const PAIR_MS = 10_000;
-/** One sync that takes this long is enough. */
+/** Duration at which a single sync marks the disk as slow. */
 const STALL_MS = 2_000;
-/** A disk counts as quick again after this long without a slow sync. */
+/** Time without a slow sync after which the disk is considered healthy again. */
 const QUIET_MS = 60_000;
 
 export class DiskPace {
@@ -15,12 +15,12 @@ export class DiskPace {
   #lastSlowMs = -Infinity;
   #slowUntilMs = -Infinity;
 
-  /** A sync begins. Times are monotonic. */
+  /** Records the start of a sync. All times are monotonic. */
   began(nowMs: number): void {
     this.#beganMs = nowMs;
   }
 
-  /** The sync has ended; returns how long it took. */
+  /** Records the end of the sync and returns its duration. */
   ended(nowMs: number): number {
     const durationMs = nowMs - (this.#beganMs ?? nowMs);
     this.#beganMs = undefined;

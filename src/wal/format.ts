@@ -1,5 +1,5 @@
-// Byte layout of segments and frames: encoding and decoding only, no decisions. All integers are little-endian; u64
-// values are safe integers. Layouts are fixed per format version.
+// Binary format of WAL segments and frames. All integers are little-endian, and u64 values are safe
+// integers. The layout is fixed for each format version.
 //
 // Segment file `wal/<sequence, 16 decimal digits>.wal`:
 //
@@ -7,10 +7,10 @@
 // | ------ | ----- | ---------------------------------------------------------------------- |
 // | 0      | 8     | magic "PONTOWAL"                                                       |
 // | 8      | 4     | format version: the feature level that its entries need (base/levels.ts) |
-// | 12     | 4     | crc32 of bytes 0..12 (same place in every version)                     |
+// | 12     | 4     | crc32 of bytes 0..12 (same offset in all versions)                     |
 // | 16     | 16    | nodeId                                                                 |
 // | 32     | 8     | sequence of this segment                                               |
-// | 40     | 8     | salt, random: no stored value can imitate a frame                      |
+// | 40     | 8     | random salt, so that user data cannot imitate a frame                  |
 // | 48     | 12    | zero                                                                   |
 // | 60     | 4     | crc32 of bytes 0..60; also the seed of every frame checksum within     |
 // | 64     |       | zeros up to 4096, so that no batch shares a page with the header       |
@@ -27,19 +27,19 @@
 // | 12     | 4     | group; 0xffffffff where the frame belongs to no group                  |
 // | 16     | length| payload, then zeros to a multiple of 8                                 |
 //
-// Payload of `Commit`; "chain" is a crc32 carried through all bytes of all batches but their commits:
+// Payload of `Commit`. The "chain" is a running crc32 over all batches, excluding commit frames:
 //
 // | offset | bytes | field                                                                  |
 // | ------ | ----- | ---------------------------------------------------------------------- |
-// | 0      | 8, 8  | segment sequence; batch number, counting from 1 over the log's life    |
-// | 16     | 8, 8  | durable before: segment, offset; all before it had been synced         |
+// | 0      | 8, 8  | segment sequence; batch number, counting from 1 across all segments    |
+// | 16     | 8, 8  | durable before: segment, offset; all earlier data was synced           |
 // | 32     | 8     | offset at which this batch begins                                      |
 // | 40     | 4, 4  | chain before this batch; chain after it                                |
 // | 48     | 4     | flags: 1 = checkpoint                                                  |
 // | 52     | 4     | number of groups                                                       |
 // | 56     | 24 per group | u32 group, u32 content flags, u64 first and u64 last index      |
 //
-// Payloads of the others:
+// Payloads of the other frame types:
 //
 // | type             | fields                                                               |
 // | ---------------- | -------------------------------------------------------------------- |
@@ -52,14 +52,14 @@
 // | CheckpointBegin  | u32 number of groups that follow, u32 zero                           |
 // | GroupState       | u32 flags (1 damaged, 2 configuration, 4 snapshot), u32 zero, u64 replicaId, u64 term, u64 vote,
 // u64 commit, u64 last index, u64 last term, then as flagged u64 index + u32 length + bytes of the configuration, u64
-// index + u64 term + u32 length + bytes of the snapshot, u32 length + UTF-8 of what damaged it |
+// index + u64 term + u32 length + bytes of the snapshot, u32 length + UTF-8 damage reason |
 
 import { crc32 } from "node:zlib";
 import { hexFromBytes } from "../base/bytes.ts";
 import { READABLE_LEVEL } from "../base/levels.ts";
 import type { NodeId, PartitionId } from "../base/ids.ts";
 
-/** Of the file with the durable mark (mark.ts). */
+/** Format version of the durable mark file. See `mark.ts`. */
 export const MARK_FORMAT_VERSION = 1;
 export const SEGMENT_HEADER_BYTES = 4096;
 export const FRAME_HEADER_BYTES = 16;
@@ -83,11 +83,11 @@ export enum FrameType {
 }
 const FRAME_TYPE_MAX = FrameType.Commit;
 
-/** The frame header's word at offset 8: "PWF" above the type. */
+/** The magic "PWF" in the upper bytes of the word at offset 8. The low byte is the frame type. */
 const KIND_MAGIC = (0x50 << 8 | 0x57 << 16 | 0x46 << 24) >>> 0;
 export const COMMIT_KIND_WORD = (KIND_MAGIC | FrameType.Commit) >>> 0;
 
-/** The kinds of records that a batch holds of a group: flags in a commit frame's list. */
+/** Flags in a commit frame that list the kinds of records that the batch has for a group. */
 export const ContentFlag = {
   hardState: 1,
   entries: 2,
@@ -110,7 +110,7 @@ export function segmentName(sequence: number): string {
   return `${String(sequence).padStart(16, "0")}.wal`;
 }
 
-/** The sequence, or undefined for files that are not segments. */
+/** Parses the sequence number from a file name. Returns undefined if it is not a segment. */
 export function segmentSequence(name: string): number | undefined {
   const match = SEGMENT_NAME.exec(name);
   return match === null ? undefined : Number(match[1]);
@@ -125,7 +125,10 @@ export function setU64(view: DataView, offset: number, value: number): void {
   view.setUint32(offset + 4, (value / TWO_32) >>> 0, true);
 }
 
-/** Values above 2^53 come out rounded. This code never writes any, so they occur only where a checksum fails. */
+/**
+ * Reads a u64. Values above 2^53 are rounded, but the writer never produces them, so they occur
+ * only in corrupt data.
+ */
 export function getU64(view: DataView, offset: number): number {
   return view.getUint32(offset, true) + view.getUint32(offset + 4, true) * TWO_32;
 }
@@ -138,7 +141,7 @@ export function aligned(bytes: number): number {
 // ---------------------------------------------------------------------------------- segment header
 
 interface SegmentHeader {
-  /** No entry within needs a higher feature level. */
+  /** Highest feature level that an entry in this segment may require. */
   readonly level: number;
   readonly nodeId: NodeId;
   readonly sequence: number;
@@ -149,11 +152,11 @@ interface SegmentHeader {
 export type HeaderReading =
   | { readonly kind: "ok"; readonly header: SegmentHeader }
   | { readonly kind: "newer"; readonly version: number }
-  /** All zeros: a segment whose creation was cut short. */
+  /** The header is all zeros, because the segment's creation was interrupted. */
   | { readonly kind: "blank" }
   | { readonly kind: "damaged" };
 
-/** The 64 meaningful bytes of a segment header. `nodeId` is 16 bytes, `salt` 8. */
+/** Encodes the 64 used bytes of a segment header. `nodeId` has 16 bytes and `salt` has 8. */
 export function encodeSegmentHeader(
   level: number,
   nodeId: Uint8Array,
@@ -173,7 +176,8 @@ export function encodeSegmentHeader(
 }
 
 /**
- * Reads a magic, a version and their checksum. The checksum tells a newer format from a damaged version field.
+ * Decodes the magic number, version and their checksum. The checksum distinguishes a newer format
+ * from a corrupt version field.
  */
 export function readPreamble(
   bytes: Uint8Array,
@@ -222,7 +226,7 @@ export function setFrameHeader(
   view.setUint32(offset + 12, group, true);
 }
 
-/** Checksum of the frame whose header starts at `offset`. */
+/** Computes the checksum of the frame whose header starts at `offset`. */
 export function frameChecksum(
   bytes: Uint8Array,
   offset: number,
@@ -232,7 +236,7 @@ export function frameChecksum(
   return crc32(bytes.subarray(offset + 4, offset + FRAME_HEADER_BYTES + payloadBytes), seed);
 }
 
-/** The type, or 0 if the word at the header's offset 8 is not that of a frame. */
+/** Returns the type of the frame at `offset`, or 0 if its magic or type is invalid. */
 export function frameTypeOf(view: DataView, offset: number): FrameType | 0 {
   const word = view.getUint32(offset + 8, true);
   const type = word & 0xff;
@@ -240,14 +244,14 @@ export function frameTypeOf(view: DataView, offset: number): FrameType | 0 {
   return type;
 }
 
-/** Length of a frame in the file, padding included. */
+/** Returns the size of a frame in the file, including its header and padding. */
 export function frameBytes(view: DataView, offset: number): number {
   return aligned(FRAME_HEADER_BYTES + view.getUint32(offset + 4, true));
 }
 
 // ------------------------------------------------------------------------------------------ commit
 
-/** One group's line in a commit frame. */
+/** Summary of one group's records in a batch, as listed in the commit frame. */
 export interface BatchContent {
   flags: number;
   firstIndex: number;
@@ -270,7 +274,7 @@ export function commitFrameBytes(groupCount: number): number {
   return FRAME_HEADER_BYTES + COMMIT_FIXED_BYTES + COMMIT_GROUP_BYTES * groupCount;
 }
 
-/** Writes a commit frame's header and payload at `offset`, its checksum excepted. */
+/** Writes a commit frame's header and payload at `offset`, but not its checksum. */
 export function setCommit(view: DataView, offset: number, commit: Commit): void {
   const payload = COMMIT_FIXED_BYTES + COMMIT_GROUP_BYTES * commit.groups.size;
   setFrameHeader(view, offset, FrameType.Commit, NO_GROUP, payload);
@@ -294,7 +298,9 @@ export function setCommit(view: DataView, offset: number, commit: Commit): void 
   }
 }
 
-/** Decodes a commit frame whose checksum holds; undefined if its length contradicts its list. */
+/**
+ * Decodes a verified commit frame. Returns undefined if its length does not match its group count.
+ */
 export function decodeCommit(view: DataView, offset: number): Commit | undefined {
   const length = view.getUint32(offset + 4, true);
   if (length < COMMIT_FIXED_BYTES) return undefined;

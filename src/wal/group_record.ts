@@ -1,12 +1,13 @@
-// What the log holds of one group: hard state, snapshot, configuration, and the places of its surviving entries in the
-// segments. Knows no byte layout.
+// In-memory WAL index for one Raft group: its hard state, snapshot, configuration, and the
+// locations of its live entries in the segments.
 
 import type { LogIndex, PartitionId, ReplicaId, Term } from "../base/ids.ts";
 import type { HardState, RecordedConfiguration, RecoveredGroup, SnapshotMarker } from "./types.ts";
 
 /**
- * Entries `first..last` of one group within bytes `start..end` of one segment.
- * *Invariant:* walking the group's frames there, the surviving entries up to `last` come in order.
+ * Location of a group's entries `first..last`, within bytes `start..end` of one segment.
+ *
+ * *Invariant:* the group's frames in that range contain the live entries up to `last` in order.
  */
 export interface Run {
   first: LogIndex;
@@ -14,22 +15,22 @@ export interface Run {
   readonly segment: number;
   readonly start: number;
   end: number;
-  /** False once a truncation or damage follows: the next frame starts a new run. */
+  /** Whether the next frame may extend this run. Cleared by a truncation or by damage. */
   open: boolean;
 }
 
 const NO_HARD_STATE: HardState = { term: 0, vote: 0, commit: 0 };
 
-/** What the log holds of one group. */
+/** State of one group as recorded in the WAL. */
 export class GroupRecord {
   hardState: HardState = NO_HARD_STATE;
   snapshot: SnapshotMarker | null = null;
   configuration: RecordedConfiguration | null = null;
   lastIndex: LogIndex = 0;
   lastTerm: Term = 0;
-  /** *Invariant:* ascending and disjoint, all after the snapshot's index. */
+  /** Locations of the entries. *Invariant:* sorted, disjoint and after the snapshot's index. */
   runs: Run[] = [];
-  /** Log bytes of the entries after the snapshot; an estimate after a truncation. */
+  /** WAL bytes used by the entries after the snapshot. An estimate after a truncation. */
   bytesSinceSnapshot = 0;
   damage: string | null = null;
 
@@ -60,7 +61,7 @@ export class GroupRecord {
     this.bytesSinceSnapshot += run.end - run.start;
   }
 
-  /** Entries from `index` on were replaced. */
+  /** Discards the entries at or after `index`, which were overwritten. */
   #truncate(index: LogIndex): void {
     while (this.runs.length > 0 && this.runs[this.runs.length - 1].first >= index) this.runs.pop();
     const run = this.runs.at(-1);
@@ -94,7 +95,9 @@ export class GroupRecord {
     }
   }
 
-  /** The first index of `firstIndex..lastIndex` that no run holds, or 0. */
+  /**
+   * Returns the first index in `firstIndex..lastIndex` that no run covers, or 0 if there is none.
+   */
   missingIndex(): LogIndex {
     let next = this.firstIndex;
     for (const run of this.runs) {

@@ -1,6 +1,8 @@
-// The state that the log's frames add up to: every group's hard state, snapshot, configuration and the places of its
-// surviving entries. Recovery and the writer use the same code, so a checkpoint can't differ from what a reader would
-// find. Reads no file.
+// In-memory state obtained by applying WAL frames in order: each group's hard state, snapshot,
+// configuration and entry locations, plus tombstones and node records.
+//
+// Recovery and the writer share this code, so a checkpoint always matches the state that a full
+// replay would produce. Damage reasons are stored in checkpoints.
 
 import { assert } from "../base/assert.ts";
 import { utf8Bytes, utf8TextOrUndefined } from "../base/bytes.ts";
@@ -25,15 +27,18 @@ export class LogState {
   readonly groups = new Map<PartitionId, GroupRecord>();
   readonly tombstones = new Map<PartitionId, ReplicaId>();
   readonly nodeRecords = new Map<number, Uint8Array>();
-  /** Per segment: the highest index that it holds of each group; decides when the segment may be deleted. */
+  /** Highest index of each group in each segment. It determines when a segment can be deleted. */
   readonly #highest = new Map<number, Map<PartitionId, LogIndex>>();
-  /** Groups that a checkpoint has named so far; at its end, all others are dropped. */
+  /** Groups listed so far by the current checkpoint. All others are dropped when it ends. */
   #checkpointed: Set<PartitionId> | undefined;
-  /** Batches whose groups are unknown were lost: a group that appears without its creation may have lost data. */
+  /**
+   * Set if batches for unknown groups were lost. A group that appears later without a creation
+   * record may then have lost data.
+   */
   #holeReason: string | undefined;
   readonly #lostCreations = new Set<PartitionId>();
 
-  /** Takes the frame at `offset` of `view`, which lies at `position` of segment `segment`. */
+  /** Applies the frame at `offset` in `view`, which is stored at `position` in `segment`. */
   apply(view: DataView, offset: number, segment: number, position: number): void {
     const type = view.getUint8(offset + 8) as FrameType;
     const group = view.getUint32(offset + 12, true);
@@ -85,7 +90,7 @@ export class LogState {
     }
   }
 
-  /** Ends a batch. A checkpoint has named every group that exists. */
+  /** Finishes a batch. After a checkpoint, drops every group that the checkpoint did not list. */
   endBatch(commit: Commit): void {
     if ((commit.flags & CommitFlag.checkpoint) === 0 || this.#checkpointed === undefined) return;
     for (const group of this.groups.keys()) {
@@ -94,7 +99,10 @@ export class LogState {
     this.#checkpointed = undefined;
   }
 
-  /** Batches are lost here. `contents` is what their commit frames name, null if unreadable. */
+  /**
+   * Records lost batches. `contents` is the group list from their commit frame. If it is null
+   * (unreadable), all groups are marked as damaged.
+   */
   recordDamage(contents: ReadonlyMap<PartitionId, BatchContent> | null, reason: string): void {
     for (const record of this.groups.values()) {
       record.closeRun();
@@ -102,11 +110,11 @@ export class LogState {
     }
     if (contents === null) this.#holeReason ??= reason;
     else for (const group of contents.keys()) this.#lostCreations.add(group);
-    // A group that only the lost batch named must be reported, too.
+    // Also report groups that appear only in the lost batch.
     for (const group of contents?.keys() ?? []) if (!this.groups.has(group)) this.#seen(group);
   }
 
-  /** Marks groups with missing entries as damaged. Returns whether there are new ones. */
+  /** Marks groups with missing entries as damaged. Returns true if any group was newly marked. */
   checkComplete(): boolean {
     let found = false;
     for (const record of this.groups.values()) {
@@ -118,7 +126,7 @@ export class LogState {
     return found;
   }
 
-  /** Groups that still need an entry of `segment`. */
+  /** Returns the groups that still need an entry in `segment`. */
   pins(segment: number): PartitionId[] {
     const pins: PartitionId[] = [];
     for (const [group, highest] of this.#highest.get(segment) ?? []) {
@@ -210,7 +218,7 @@ export class LogState {
     this.#checkpointed?.add(group);
   }
 
-  /** Writes the frames that restore this state at the head of a segment, entries excepted. */
+  /** Encodes a checkpoint, which contains all of this state except the entries. */
   writeCheckpoint(buffer: BatchBuffer): void {
     const begin = buffer.begin(FrameType.CheckpointBegin, NO_GROUP, 8);
     buffer.view.setUint32(begin, this.groups.size, true);
@@ -220,7 +228,9 @@ export class LogState {
     for (const record of this.groups.values()) writeGroupState(buffer, record);
   }
 
-  /** The group's record. A group that appears without its creation gets a new one, marked as damaged. */
+  /**
+   * Returns the group's state. A group without a creation record is added and marked as damaged.
+   */
   #seen(group: PartitionId): GroupRecord {
     assert(group !== NO_GROUP, "a group's frame names its group");
     let record = this.groups.get(group);
@@ -237,13 +247,15 @@ export class LogState {
     return record;
   }
 
-  /** Why the creation of a group may be lost; undefined if it can't be. */
+  /**
+   * Returns the reason that the group's creation record may be lost, or undefined if it cannot be.
+   */
   #lostBefore(group: PartitionId): string | undefined {
     if (this.#lostCreations.has(group)) return "the record of its creation is damaged";
     return this.#holeReason;
   }
 
-  /** Entries of a deleted replica keep no segment. */
+  /** Releases the segments pinned by a deleted replica's entries. */
   #forget(group: PartitionId): void {
     for (const highest of this.#highest.values()) highest.delete(group);
   }
@@ -289,7 +301,7 @@ function writeGroupState(buffer: BatchBuffer, record: GroupRecord): void {
   bytes.set(reason, at + 4);
 }
 
-/** A copy: records outlive the buffer that they were read from. */
+/** Copies bytes out of `view`, because records outlive the read buffer. */
 function copyBytes(view: DataView, at: number, length: number): Uint8Array<ArrayBuffer> {
   return new Uint8Array(view.buffer, view.byteOffset + at, length).slice();
 }

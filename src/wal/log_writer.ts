@@ -1,5 +1,6 @@
-// Seals batches and writes them into the current segment. Owns the end of the log: position, chain,
-// batch number, and the state as written. Never syncs: the caller does.
+// Writes WAL batches to the current segment, adding frame checksums and a commit frame (invariant:
+// commit-frames). Tracks the write position, the chained checksum and the batch number. The caller
+// is responsible for syncing.
 
 import { crc32 } from "node:zlib";
 import type { PartitionId } from "../base/ids.ts";
@@ -22,20 +23,20 @@ import {
 import type { LogState } from "./log_state.ts";
 import type { LogPosition } from "./types.ts";
 
-/** A segment that batches go to. */
+/** A segment that is open for writing. */
 export interface OpenSegment {
-  /** No entry that needs a higher feature level may go into it. */
+  /** Highest feature level that an entry in this segment may require. */
   readonly level: number;
   readonly sequence: number;
   readonly path: string;
   readonly file: DiskFile;
   /** Seed of its frames' checksums. */
   readonly seed: number;
-  /** Bytes that are preallocated; when they are full, the log goes on in the next segment. */
+  /** Preallocated size. The log rolls over to the next segment when it is used up. */
   readonly capacityBytes: number;
 }
 
-/** Notes what the frame at `offset` holds, for the commit frame's list. */
+/** Adds the frame at `offset` to the per-group summary for the commit frame. */
 function noteContent(
   view: DataView,
   offset: number,
@@ -80,7 +81,7 @@ function noteContent(
 
 export class LogWriter {
   readonly state: LogState;
-  /** The end of what is synced. *Invariant:* the end of a batch, never before the mark. */
+  /** End of the synced data. *Invariant:* it is at a batch boundary and never before the mark. */
   durable: LogPosition;
   #segment: OpenSegment | undefined;
   #offset = 0;
@@ -109,13 +110,19 @@ export class LogWriter {
     return this.#chain;
   }
 
-  /** Whether a batch of `bytes` and its commit frame would go beyond the preallocated space. */
+  /**
+   * Returns true if a batch of `bytes` plus its commit frame exceeds the preallocated space. The
+   * first batch after the checkpoint always fits.
+   */
   isFull(bytes: number): boolean {
     const needed = bytes + commitFrameBytes(this.state.groups.size);
     return this.#offset > this.#dataOffset && this.#offset + needed > this.segment.capacityBytes;
   }
 
-  /** Goes on in `segment`, opening it with a checkpoint. Throws DiskError, then nothing changed. */
+  /**
+   * Switches to `segment` and starts it with a checkpoint (invariant: segment-checkpoint). Throws
+   * `DiskError`, in which case the writer is unchanged.
+   */
   roll(segment: OpenSegment): void {
     const before = { segment: this.#segment, offset: this.#offset };
     this.#segment = segment;
@@ -130,7 +137,7 @@ export class LogWriter {
     this.#dataOffset = this.#offset;
   }
 
-  /** Writes the state as a batch of its own. Throws DiskError. */
+  /** Writes a checkpoint of the state as a separate batch. Throws `DiskError`. */
   checkpoint(): void {
     const checkpoint = new BatchBuffer();
     this.state.writeCheckpoint(checkpoint);
@@ -138,8 +145,8 @@ export class LogWriter {
   }
 
   /**
-   * Seals `batch`, writes it and takes its records into the state. Throws DiskError; then the batch is unsealed again,
-   * and only bytes after the log's end have changed.
+   * Writes `batch` and applies its records to the state. Throws `DiskError`, in which case the
+   * batch can be retried and only bytes past the end of the log have changed.
    */
   write(batch: BatchBuffer): void {
     const start = this.#offset;
@@ -151,7 +158,9 @@ export class LogWriter {
     }
   }
 
-  /** Returns the batch's length without its commit frame; the batch is left unsealed. */
+  /**
+   * Writes the batch and its commit frame. Returns `batch.length`, which excludes the commit frame.
+   */
   #write(batch: BatchBuffer, flags: number): number {
     const { seed, sequence, file } = this.segment;
     const { length } = batch;

@@ -1,5 +1,7 @@
-// The durable mark (RULES 1): a small file beside the segments with the place up to which the log was synced. It has
-// two slots, written in turn, so that a torn write leaves the other one valid. Owns file "wal/mark".
+// The durable mark: the file `wal/mark`, which records a position up to which the WAL has been
+// synced. Recovery uses it to distinguish corruption from a torn tail (invariants: commit-frames,
+// torn-tail-or-corrupt). Writes alternate between two slots, so a torn write leaves the other slot
+// valid.
 //
 // Each slot is 64 bytes, at offset 0 and 4096:
 //
@@ -7,9 +9,9 @@
 // | ------ | ----- | ------------------------------------------------------------------ |
 // | 0      | 8     | magic "PONTMARK"                                                   |
 // | 8      | 4, 4  | format version; crc32 of bytes 0..12                               |
-// | 16     | 8     | counter; the valid slot with the higher one holds                  |
-// | 24     | 8, 8  | segment, offset: all before it is durable                          |
-// | 40     | 4     | chain checksum there                                               |
+// | 16     | 8     | counter; the valid slot with the higher value wins                 |
+// | 24     | 8, 8  | segment, offset: all earlier data is durable                       |
+// | 40     | 4     | chained checksum at that offset                                    |
 // | 44     | 16    | zero                                                               |
 // | 60     | 4     | crc32 of bytes 0..60                                               |
 
@@ -29,7 +31,7 @@ interface Mark extends LogPosition {
   readonly chain: number;
 }
 
-/** `damaged`: the file is there, but neither slot is valid. */
+/** Result of reading the mark. `damaged` means that the file exists but neither slot is valid. */
 export type MarkReading =
   | { readonly kind: "ok"; readonly mark: Mark; readonly badSlots: number }
   | { readonly kind: "absent" }
@@ -71,7 +73,7 @@ export function newerVersion(path: string, version: number, known: number): WalE
   );
 }
 
-/** Reads the mark in folder `folder` without changing anything. Throws WalError `newer-version`. */
+/** Reads the mark in `folder` without modifying it. Throws `WalError` with code `newer-version`. */
 export function readMark(disk: Disk, folder: string): MarkReading {
   const path = `${folder}/${MARK_FILE}`;
   let file: DiskFile;
@@ -95,7 +97,7 @@ export function readMark(disk: Disk, folder: string): MarkReading {
   }
 }
 
-/** Writes the mark. One write may be in flight. */
+/** Writer for the durable mark. At most one write may be in flight. */
 export class MarkFile {
   readonly #file: DiskFile;
   #counter: number;
@@ -105,12 +107,13 @@ export class MarkFile {
     this.#counter = counter;
   }
 
-  /** Opens or creates the file; creation is durable when this returns. */
+  /** Opens or creates the file. A new file is durable when this returns. */
   static open(disk: Disk, folder: string, found: MarkReading): MarkFile {
     const file = disk.open(`${folder}/${MARK_FILE}`, { create: true });
     const mark = new MarkFile(file, found.kind === "ok" ? found.mark.counter : 0);
     if (found.kind !== "ok") {
-      // Writes both slots: from now on two invalid ones mean damage, never a new log.
+      // Initialize both slots, so that two invalid slots always indicate damage and never a new
+      // log.
       for (let slot = 0; slot < 2; slot++) mark.write({ segment: 0, offset: 0 }, 0);
       file.syncSync();
       disk.syncDirectorySync(folder);
@@ -118,7 +121,7 @@ export class MarkFile {
     return mark;
   }
 
-  /** Durable after `sync`. */
+  /** Writes the mark to the older slot. It is durable only after `sync`. */
   write(position: LogPosition, chain: number): void {
     this.#counter++;
     const slot = encodeSlot({ ...position, chain, counter: this.#counter });

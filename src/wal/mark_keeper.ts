@@ -1,5 +1,6 @@
-// Decides when the durable mark is refreshed (RULES 1): at a roll, after 100 ms without a batch, and at
-// least each second while batches come. Never lets the mark run ahead of what is synced.
+// Schedules updates of the WAL's durable mark: after a segment rollover, after 100 ms without a
+// batch, and about once per second under continuous writes. The mark never points past the synced
+// data (invariant: commit-frames).
 
 import { type Clock, isWantOfRoom, type TimerHandle } from "../platform/ports.ts";
 import type { MarkFile } from "./mark.ts";
@@ -21,7 +22,7 @@ export class MarkKeeper {
   #writing = false;
   #closed = false;
 
-  /** `position` is durable, and the mark names it already. */
+  /** Creates an updater. `position` must be durable and already stored in the mark. */
   constructor(
     file: MarkFile,
     clock: Clock,
@@ -38,7 +39,7 @@ export class MarkKeeper {
     this.#lastBatchMs = this.#lastMarkMs = clock.monotonicMs();
   }
 
-  /** A batch that ends at `position` is durable. */
+  /** Records that the batch ending at `position` is durable. */
   advance(position: LogPosition, chain: number): void {
     const rolled = position.segment !== this.#position.segment;
     this.#position = position;
@@ -48,7 +49,7 @@ export class MarkKeeper {
     else this.#arm(IDLE_MS);
   }
 
-  /** Writes and syncs the mark, blocking, and ends. */
+  /** Synchronously writes and syncs the final mark, then closes the file. */
   close(): void {
     this.abandon();
     this.#file.write(this.#position, this.#chain);
@@ -56,7 +57,7 @@ export class MarkKeeper {
     this.#file.close();
   }
 
-  /** Ends without writing anything. */
+  /** Stops updating without writing the mark. */
   abandon(): void {
     this.#closed = true;
     this.#timer?.cancel();
@@ -77,7 +78,7 @@ export class MarkKeeper {
       AGE_MS_MAX - (nowMs - this.#lastMarkMs),
     );
     if (dueInMs <= 0) this.#write();
-    // After less than a millisecond the clock may still read the same.
+    // Wait at least 1 ms, because the clock may not advance during a shorter delay.
     else this.#arm(Math.max(1, dueInMs));
   }
 
@@ -89,7 +90,8 @@ export class MarkKeeper {
       this.#file.write(position, this.#chain);
     } catch (cause) {
       this.#writing = false;
-      // An old mark only means that damage after it may pass for a torn tail: no reason to end the process.
+      // A full disk is not fatal here. A stale mark only means that damage after it may be mistaken
+      // for a torn tail.
       if (isWantOfRoom(cause)) return this.#arm(AGE_MS_MAX);
       return this.#onFailure(cause);
     }

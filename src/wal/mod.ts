@@ -1,4 +1,4 @@
-// The node's write-ahead log. Start reading at wal.ts; format.ts has the byte layouts.
+// The node's write-ahead log (WAL). Start with `wal.ts`. The byte layouts are in `format.ts`.
 
 export * from "./types.ts";
 export { SLOW_SYNC_MS } from "./disk_pace.ts";

@@ -1,5 +1,16 @@
-// Makes a scanned log ready for use: copies everything after the last proven-durable point into a new segment, syncs it
-// and discards the old tail, before any replica may vote by it (RULES 3). Blocking; runs once, at the start.
+// WAL startup: makes the recovered log durable before any replica may vote or acknowledge
+// (invariant: sync-before-vote).
+//
+// After a crash or a failed sync, the end of the log may be readable from the page cache without
+// being on disk, and another sync would not necessarily write it. Startup therefore rewrites it:
+//
+// 1. Scan the log (`recovery.ts`).
+// 2. Create a segment under a temporary name, and write a checkpoint and a copy of every batch that
+//    is not proven durable.
+// 3. Sync the segment, rename it and sync the directory.
+// 4. Discard the old tail and update the durable mark.
+//
+// All I/O is synchronous. A crash before step 3 completes leaves the old log intact.
 
 import { hexFromBytes } from "../base/bytes.ts";
 import type { PartitionId } from "../base/ids.ts";
@@ -16,12 +27,17 @@ import { createSegmentSync, type SegmentIdentity } from "./segment_preparer.ts";
 import type { SegmentEntry } from "./segment_purger.ts";
 import type { EntryVisitor, Recovered, RecoveredGroup } from "./types.ts";
 
-/** The first segment after a start is small, so that the start need not wait for a long zero fill. */
+/**
+ * Size of the first segment after startup. It is small so that zero-filling does not delay startup.
+ */
 export const START_SEGMENT_BYTES = 4 * 1024 * 1024;
 const TEMPORARY_NAME = "new.tmp";
-/** Kind of the node record that says, if it is not empty, that the log may have lost whole groups. The others are the node's. */
+/**
+ * Node record kind that, if non-empty, indicates that entire groups may have been lost. Kinds not
+ * defined in this file belong to the node.
+ */
 export const LOST_GROUPS_RECORD = 100;
-/** Kind of the record that counts in one byte how often the log was found damaged. */
+/** Node record kind that counts, in one byte, how many times the log was found damaged. */
 const LOSSES_RECORD = 101;
 const LOSSES_MAX = 255;
 
@@ -31,7 +47,7 @@ interface OpenLogOptions {
   readonly log: Log;
   readonly folder?: string;
   readonly segmentSizeBytes?: number;
-  /** An earlier attempt has met a full disk. */
+  /** Whether an earlier attempt failed because the disk was full. */
   readonly isShortOfRoom?: boolean;
 }
 
@@ -43,12 +59,17 @@ export interface OpenedLog {
   recovered(clock: Clock, onReplayed: () => void): Recovered;
 }
 
-/** @throws DiskError `no-space` or `no-files`; the log is then as it was, and may be opened again. */
+/**
+ * Recovers or creates the log and prepares it for writing.
+ *
+ * @throws `DiskError` with code `no-space` or `no-files`. The log's content is then unchanged and
+ * the call can be retried.
+ */
 export function openLog(options: OpenLogOptions): OpenedLog {
   const { disk, random, log, folder = "wal" } = options;
   disk.mkdir(folder);
   disk.syncDirectorySync("");
-  // Files that an earlier attempt has left take room.
+  // Free the space used by an earlier attempt's temporary file.
   disk.remove(`${folder}/${TEMPORARY_NAME}`);
   const scan = scanLog(disk, folder);
   try {
@@ -72,8 +93,8 @@ function takeIntoService(
 ): OpenedLog {
   const { disk, folder } = identity;
   const fresh = scan.nodeId === undefined;
-  // A new log gets its mark before its first segment. An unreadable mark of an old log is replaced only when the damage
-  // that it stands for is recorded durably.
+  // A new log gets its mark before its first segment. An existing log's unreadable mark is replaced
+  // only after the resulting damage has been recorded durably.
   let markFile = fresh ? MarkFile.open(disk, folder, scan.mark) : undefined;
   const writer = new LogWriter(scan.state, scan.durable, scan.chain, scan.batchNumber);
   const sequence = scan.lastUsed + 1;
@@ -88,7 +109,8 @@ function takeIntoService(
     segment = createSegmentSync(identity, sequence, temporary, capacityBytes, scan.level);
     writer.roll(segment);
     const tail = copyOfTail(scan.pending);
-    // This start may be cut short before anything is made of it: the next one finds no damage any more.
+    // Persist the damage now. If the node crashes before handling it, the next startup may no
+    // longer detect it.
     if (scan.damages.length > 0) {
       tail.nodeRecord(LOSSES_RECORD, Uint8Array.of(Math.min(LOSSES_MAX, lossesIn(scan.state) + 1)));
     }
@@ -96,7 +118,8 @@ function takeIntoService(
       tail.nodeRecord(LOST_GROUPS_RECORD, new Uint8Array([1]));
     }
     if (tail.length > 0) writer.write(tail);
-    // Not earlier: the tail may hold the snapshot record because of which earlier segments were deleted.
+    // Check only after applying the tail, which may contain the snapshot record that allowed
+    // earlier segments to be deleted.
     if (scan.state.checkComplete()) writer.checkpoint();
     segment.file.syncSync();
     disk.rename(temporary, segment.path);
@@ -134,8 +157,8 @@ function lossesIn({ nodeRecords }: Scan["state"]): number {
 }
 
 /**
- * The records of the unproven batches, those of a checkpoint included: when earlier segments are deleted, groups
- * without entries stand nowhere else.
+ * Copies the records of the batches that are not proven durable. Checkpoint records are included,
+ * because a group without entries may exist nowhere else once earlier segments are deleted.
  */
 function copyOfTail(pending: readonly PendingBatch[]): BatchBuffer {
   const copy = new BatchBuffer();
@@ -150,7 +173,7 @@ function copyOfTail(pending: readonly PendingBatch[]): BatchBuffer {
   return copy;
 }
 
-/** Frees the preallocated space that was never written to: the disk may have no other. */
+/** Frees unused preallocated space, which may be the only space available on a full disk. */
 function releaseUnused(disk: Disk, { segments, lastUsed, tail, firstBad }: Scan): void {
   for (const { sequence, path, reader } of segments) {
     if (sequence > lastUsed) {
@@ -164,7 +187,10 @@ function releaseUnused(disk: Disk, { segments, lastUsed, tail, firstBad }: Scan)
   }
 }
 
-/** Deletes what the new segment repeats, and the torn tail. Readers ignore both, even if this is cut short. */
+/**
+ * Deletes the batches that were copied to the new segment, and the torn tail. Recovery ignores
+ * both, so an interruption is harmless.
+ */
 function discardOldTail(disk: Disk, scan: Scan, sequence: number): void {
   for (const old of scan.segments) {
     if (old.sequence > sequence) disk.remove(old.path);

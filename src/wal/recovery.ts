@@ -1,8 +1,15 @@
-// Reads a whole log and decides which batches are valid, where acknowledged data is damaged, and where a torn tail
-// begins (RULES 2 and 4). Read-only; the inspector runs the same code.
+// WAL recovery scan: finds the valid batches and distinguishes corruption from a torn tail
+// (invariant: torn-tail-or-corrupt). It is read-only, and `wal:inspect` uses the same code.
 //
-// Two things prove that a place was durable: the durable mark stands after it, or the "durable before" of a later valid
-// commit frame does. A break that nothing proves durable is a torn tail.
+// A position is proven durable if the durable mark is past it, or if the "durable before" field of
+// a later valid commit frame is past it. The scan classifies each part of the log as follows:
+//
+// - A valid batch that is proven durable is applied to the state.
+// - A valid batch without such proof is pending. `open_log.ts` copies it to a new segment.
+// - Invalid data that is proven durable is corruption, and acknowledged writes may be lost. The
+//   groups listed in the batch's commit frame are marked as damaged, or all groups if that frame is
+//   unreadable (invariant: damaged-replica-never-votes).
+// - Invalid data without such proof is a torn tail and is discarded.
 
 import { Level, READABLE_LEVEL } from "../base/levels.ts";
 import type { NodeId, PartitionId } from "../base/ids.ts";
@@ -25,18 +32,23 @@ import {
   WalError,
 } from "./types.ts";
 
-/** A segment file as found. */
+/** A segment file found by the scan. */
 interface ScannedSegment {
   readonly sequence: number;
   readonly path: string;
   readonly reader: SegmentReader;
-  /** "durable before" of the first readable commit frame; undefined if there is none. */
+  /**
+   * "Durable before" position of the first readable commit frame, or undefined if there is none.
+   */
   readonly statement: LogPosition | undefined;
-  /** That frame ends the segment's first batch: what it says of earlier segments is where they end. */
+  /**
+   * Whether that frame belongs to the segment's first batch. If so, `statement` is where the
+   * earlier segments' content ends.
+   */
   readonly isLink: boolean;
 }
 
-/** A valid batch that nothing proves durable: it may be in the page cache only. */
+/** A valid batch that is not proven durable. It may exist only in the page cache. */
 export interface PendingBatch {
   readonly reader: SegmentReader;
   readonly segment: number;
@@ -44,29 +56,29 @@ export interface PendingBatch {
 }
 
 export interface Scan {
-  /** Undefined if no segment holds a batch: the log is to be created. */
+  /** ID of the node, or undefined if no segment contains a batch and the log must be created. */
   readonly nodeId: NodeId | undefined;
-  /** Feature level of the newest kind of entry that the log may hold. */
+  /** Highest feature level that an entry in the log may require. */
   readonly level: number;
   readonly segments: readonly ScannedSegment[];
-  /** Highest sequence that holds a batch; 0 if none does. */
+  /** Highest segment sequence number that contains a batch, or 0. */
   readonly lastUsed: number;
   readonly mark: MarkReading;
   /** The log's content up to `durable`. */
   readonly state: LogState;
-  /** The log is proven durable up to here, apart from the damages. */
+  /** Position up to which the log is proven durable, except for the ranges in `damages`. */
   readonly durable: LogPosition;
   readonly chain: number;
   readonly batchNumber: number;
   readonly pending: readonly PendingBatch[];
   readonly damages: readonly Damage[];
   readonly tail: TornTail;
-  /** The finding at the end of the last used segment. */
+  /** Reason that no valid batch follows the end of the last used segment. */
   readonly firstBad: BadBatch | undefined;
 }
 
 interface ScanObserver {
-  /** A valid batch; its frames are in the reader's window. */
+  /** Called for each valid batch while its frames are in the reader's window. */
   onBatch?(segment: number, reader: SegmentReader, batch: Batch): void;
 }
 
@@ -106,12 +118,12 @@ class Scanner {
   readonly #state = new LogState();
   readonly #damages: Damage[] = [];
   #pending: PendingBatch[] = [];
-  /** Everything before it is known to have been synced. */
+  /** Position before which all data is known to have been synced. */
   #proven: LogPosition = { segment: 0, offset: 0 };
   #durable: LogPosition = { segment: 0, offset: 0 };
   #durableChain = 0;
   #durableNumber = 0;
-  /** Chain at the place reached; undefined after damage. */
+  /** Chained checksum at the current position, or undefined at the start and after damage. */
   #chain: number | undefined;
   #end: LogPosition = { segment: 0, offset: 0 };
   #markMatched = false;
@@ -160,7 +172,10 @@ class Scanner {
     };
   }
 
-  /** The end of the segment's content by a later segment's word; its size if there is no later one. */
+  /**
+   * Returns the end of a segment's content as recorded by the next segment, or the file size if
+   * there is no such record.
+   */
   #limit(i: number): { readonly limit: number; readonly stated: boolean } {
     const { sequence, reader } = this.#segments[i];
     const next = this.#segments[i + 1];
@@ -168,7 +183,8 @@ class Scanner {
       return { limit: reader.sizeBytes, stated: false };
     }
     const { segment, offset } = next.statement;
-    // A recovery has copied what this unproven segment held: it is ignored.
+    // If the recorded end is in an earlier segment, a previous recovery copied this segment's
+    // unproven batches, so ignore the entire segment.
     return { limit: segment === sequence ? offset : SEGMENT_HEADER_BYTES, stated: true };
   }
 
@@ -271,7 +287,9 @@ class Scanner {
     }
   }
 
-  /** Acknowledged data is lost between `from` and `to`. Everything before that is durable. */
+  /**
+   * Records that acknowledged data between `from` and `to` is lost. All earlier data is durable.
+   */
   #damage(
     from: LogPosition,
     to: LogPosition,
@@ -290,7 +308,10 @@ class Scanner {
     });
   }
 
-  /** No segment holds a batch: the log is new, unless the mark or a segment proves otherwise. */
+  /**
+   * Checks that a log without any batches is really new. Throws if the mark or a segment shows that
+   * it has been used.
+   */
   #checkNeverUsed(): void {
     const everDurable = comparePositions(this.#proven, { segment: 0, offset: 0 }) > 0;
     // The mark is synced before the first segment is created.
@@ -325,7 +346,7 @@ class Scanner {
   }
 }
 
-/** The highest feature level of any segment in use. */
+/** Returns the highest feature level of any segment in use. */
 function levelOf(segments: readonly ScannedSegment[]): number {
   const levels = segments.flatMap(({ reader, statement }) =>
     statement !== undefined && reader.header.kind === "ok" ? [reader.header.header.level] : []
@@ -350,9 +371,9 @@ function nodeIdOf(segments: readonly ScannedSegment[]): NodeId {
 }
 
 /**
- * Scans the log in `folder`. The readers stay open for the caller, which closes them.
+ * Scans the log in `folder`. The caller must close the returned segment readers.
  *
- * @throws WalError when the log can't be used at all; DiskError as the disk does.
+ * @throws `WalError` if the log is unusable, or `DiskError`.
  */
 export function scanLog(disk: Disk, folder: string, observer: ScanObserver = {}): Scan {
   const mark = readMark(disk, folder);

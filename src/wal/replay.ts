@@ -1,5 +1,5 @@
-// Reads surviving entries back, in the order of the disk, which is index order within every group. The scan has
-// verified all checksums; they are verified again, since a second read may fail, too.
+// WAL replay: reads the live entries in disk order, which is index order within each group.
+// Checksums are verified again, because a second read can return different data than the scan did.
 
 import type { LogIndex, PartitionId } from "../base/ids.ts";
 import type { Clock, Disk } from "../platform/ports.ts";
@@ -17,9 +17,9 @@ import type { LogState } from "./log_state.ts";
 import { SegmentReader } from "./segment_reader.ts";
 import type { EntryVisitor } from "./types.ts";
 
-/** Longest time of reading and visiting before the event loop gets a turn. */
+/** Time after which replay yields to the event loop. */
 const SLICE_MS = 8;
-/** Frames between two looks at the clock. */
+/** Number of frames between clock checks. */
 const FRAMES_PER_CHECK = 64;
 
 interface GroupRun {
@@ -30,10 +30,10 @@ interface GroupRun {
   readonly end: number;
 }
 
-/** What to read. Later appends don't change it. */
+/** Byte ranges to read in each segment. Later appends do not affect the plan. */
 type ReplayPlan = ReadonlyMap<number, readonly GroupRun[]>;
 
-/** The entries that survive, by segment, in order of position. */
+/** Returns the locations of all live entries, grouped by segment and sorted by position. */
 export function planReplay(state: LogState): ReplayPlan {
   const plan = new Map<number, GroupRun[]>();
   for (const { group, runs } of state.groups.values()) {
@@ -66,7 +66,7 @@ export class Replay {
     this.#sliceStartMs = clock.monotonicMs();
   }
 
-  /** Throws what the visitor throws, and DiskError. */
+  /** Visits all planned entries. Throws `DiskError` and propagates the visitor's errors. */
   async run(): Promise<void> {
     for (const [segment, runs] of this.#plan) {
       const path = `${this.#folder}/${segmentName(segment)}`;
@@ -79,7 +79,9 @@ export class Replay {
     }
   }
 
-  /** Walks each stretch of frames that the runs cover; stretches hold no damage. */
+  /**
+   * Reads every frame in the byte ranges covered by `runs`. These ranges contain no known damage.
+   */
   async #segment(reader: SegmentReader, runs: readonly GroupRun[]): Promise<void> {
     const current = new Map<PartitionId, GroupRun>();
     let next = 0;

@@ -1,5 +1,6 @@
-// Creates the next segment before it is needed: header, zero fill, sync, directory sync. A sync of preallocated,
-// zero-filled space takes half the time of one that also has to record new blocks. Never touches a segment in use.
+// Preallocates the next WAL segment in the background: writes the header, zero-fills the file, and
+// syncs the file and directory. Syncing preallocated space takes about half as long as a sync that
+// must also allocate blocks.
 
 import { crc32 } from "node:zlib";
 import { bytesFromHex } from "../base/bytes.ts";
@@ -16,15 +17,15 @@ import { encodeSegmentHeader, SEGMENT_HEADER_BYTES, segmentName } from "./format
 import type { OpenSegment } from "./log_writer.ts";
 
 /**
- * Zeros are written in slices, each synced, with pauses: they take processor and disk from the batches, and the segment
- * is needed only when the one in use is full. With 1 MiB every 20 ms it took a tenth of the machine, and each slice
- * held up the event loop for up to 5 ms.
+ * Size of each zero-fill write. Slices are synced individually and separated by pauses, because
+ * they compete with batches for CPU and disk. Writing 1 MiB every 20 ms used a tenth of the machine
+ * and blocked the event loop for up to 5 ms per slice.
  */
 const SLICE_BYTES = 256 * 1024;
-/** *Invariant:* never written to. */
+/** Shared zero buffer, which must never be modified. */
 const ZEROS = new Uint8Array(SLICE_BYTES);
 const SLICE_PAUSE_MS = 50;
-/** Pause while the log grows faster than that. */
+/** Shorter pause, used while the log is filling faster than the next segment is prepared. */
 const SLICE_PAUSE_BEHIND_MS = 5;
 
 export interface SegmentIdentity {
@@ -34,7 +35,7 @@ export interface SegmentIdentity {
   readonly random: Random;
 }
 
-/** A header page for a new segment, and the seed of its frames. */
+/** Builds the header page of a new segment and the checksum seed for its frames. */
 function newHeader(
   { nodeId, random }: SegmentIdentity,
   sequence: number,
@@ -47,8 +48,8 @@ function newHeader(
 }
 
 /**
- * Creates a segment under a name of the caller's choice, blocking, unsynced; for the start only. On a disk that is
- * nearly full it has less than `capacityBytes`.
+ * Synchronously creates a segment at `temporaryPath`, without syncing it. Used only at startup. On
+ * a nearly full disk, the capacity may be less than `capacityBytes`.
  */
 export function createSegmentSync(
   identity: SegmentIdentity,
@@ -69,7 +70,10 @@ export function createSegmentSync(
   }
 }
 
-/** Fills with zeros after the header, as far as there is room; returns how far. */
+/**
+ * Zero-fills the file after the header until it is done or the disk is full. Returns the size
+ * reached.
+ */
 function fillSync(file: DiskFile, capacityBytes: number): number {
   const zeros = ZEROS.subarray(0, capacityBytes);
   let filled = SEGMENT_HEADER_BYTES;
@@ -86,11 +90,13 @@ function fillSync(file: DiskFile, capacityBytes: number): number {
 }
 
 interface PreparerHost {
-  /** Share of the segment in use that is full, 0 to 1. */
+  /** Returns the used fraction of the current segment, from 0 to 1. */
   used(): number;
-  /** A segment is ready to be taken. */
+  /** Called when a segment is ready. */
   onReady(): void;
-  /** There is no room for a segment now; the owner asks again later. */
+  /**
+   * Called when there is not enough space for a segment. The host must call `start` again later.
+   */
   onNoSpace(): void;
   onFailure(cause: unknown): void;
 }
@@ -98,7 +104,7 @@ interface PreparerHost {
 export class SegmentPreparer {
   readonly #identity: SegmentIdentity;
   readonly #clock: Clock;
-  /** Disk space that stays free for others, above all for snapshots, which free log space. */
+  /** Disk space to leave free, mainly for snapshots, which are needed to reclaim log space. */
   readonly #spareBytes: number;
   readonly #host: PreparerHost;
   #ready: OpenSegment | undefined;
@@ -133,7 +139,10 @@ export class SegmentPreparer {
     this.#hurried = false;
   }
 
-  /** Begins to prepare segment `sequence` unless one is on its way, or ready and of `level`. */
+  /**
+   * Starts preparing segment `sequence`, unless a preparation is in progress or a segment of at
+   * least `level` is ready.
+   */
   start(sequence: number, capacityBytes: number, level: number): void {
     if (this.#ready !== undefined && this.#ready.level < level) {
       this.#ready.file.close();
@@ -153,14 +162,14 @@ export class SegmentPreparer {
     });
   }
 
-  /** A batch waits: finishes with what is filled so far, without pauses. */
+  /** Skips the remaining zero fill and pauses, because a batch is waiting for the segment. */
   hurry(): void {
     this.#hurried = true;
     this.#pause?.timer.cancel();
     this.#pause?.resume();
   }
 
-  /** The file of an unfinished preparation stays; the next start replaces it. */
+  /** Stops preparing. An unfinished file remains until the next startup replaces it. */
   close(): void {
     this.#closed = true;
     this.hurry();
@@ -168,7 +177,7 @@ export class SegmentPreparer {
     this.#ready = undefined;
   }
 
-  /** Undefined if there is no room: not for its name, its bytes, or the sync that makes them durable. */
+  /** Creates and syncs a segment. Returns undefined if any step runs out of space. */
   async #prepare(
     sequence: number,
     capacityBytes: number,
@@ -188,14 +197,14 @@ export class SegmentPreparer {
       await file.sync();
     } catch (error) {
       if (!isWantOfRoom(error)) throw error;
-      // After a failed sync the next one may succeed without having written anything (RULES 6). No entry is in
-      // this file yet, so the file goes, and the process lives.
+      // After a failed sync, a later sync may succeed without writing anything (invariant:
+      // failed-sync-is-fatal). This file has no entries yet, so delete it instead of terminating.
       file?.close();
       this.#discard(path);
       return undefined;
     }
     await disk.syncDirectory(folder);
-    // A segment that was finished in a hurry may grow beyond its zeros; one that met a full disk may not.
+    // A hurried segment may grow past its zero-filled part. A segment that hit a full disk may not.
     return {
       level,
       sequence,
@@ -206,7 +215,10 @@ export class SegmentPreparer {
     };
   }
 
-  /** Fills with zeros after the header, as far as there is room and time; returns how far. Syncs each slice. */
+  /**
+   * Zero-fills the file after the header, syncing each slice. Stops early if the disk is full or
+   * `hurry` is called. Returns the size reached.
+   */
   async #fill(file: DiskFile, capacityBytes: number): Promise<number> {
     let filled = SEGMENT_HEADER_BYTES;
     const zeros = ZEROS.subarray(0, capacityBytes);
@@ -225,7 +237,10 @@ export class SegmentPreparer {
     return filled;
   }
 
-  /** If the file can't be deleted, the next preparation or the next start replaces it. */
+  /**
+   * Deletes an unfinished segment. If a full disk prevents that, the next preparation or startup
+   * replaces it.
+   */
   #discard(path: string): void {
     try {
       this.#identity.disk.remove(path);

@@ -1,5 +1,5 @@
-// Deletes segments that no group needs any more: oldest first, and each durably before the next, so that a gap in the
-// sequence always means loss. Knows the sequence and the size of every segment.
+// Deletes WAL segments that no group needs. Segments are deleted oldest first, and each deletion is
+// durable before the next starts, so a gap in the sequence always indicates data loss.
 
 import type { PartitionId } from "../base/ids.ts";
 import type { Disk } from "../platform/ports.ts";
@@ -18,9 +18,9 @@ export class SegmentPurger {
   readonly #folder: string;
   readonly #state: LogState;
   readonly #onFailure: (cause: unknown) => void;
-  /** Oldest first; the last one is the segment being written. */
+  /** All segments, oldest first. The last segment is being written. */
   #segments: SegmentEntry[];
-  /** The replay has not read all recovered entries yet. */
+  /** Whether deletion is blocked because replay has not finished. */
   #held = true;
   #removing: Promise<void> | undefined;
 
@@ -58,14 +58,14 @@ export class SegmentPurger {
     this.#segments.push({ sequence: next.sequence, sizeBytes: 0 });
   }
 
-  /** The replay has read the recovered entries, or will not. */
+  /** Allows deletion. Call this once replay has finished or will not run. */
   release(): void {
     this.#held = false;
   }
 
   /**
-   * Deletes in the background the segments that are not needed. Call it only while everything in the state is durable.
-   * Segments from `current` on are in use.
+   * Deletes unneeded segments before `current` in the background. Call this only while the entire
+   * in-memory state is durable.
    */
   collect(current: number): void {
     if (this.#held || this.#removing !== undefined) return;
@@ -90,7 +90,7 @@ export class SegmentPurger {
     }
   }
 
-  /** Resolves when no removal is under way. */
+  /** Resolves when no deletion is in progress. */
   async settled(): Promise<void> {
     await this.#removing;
   }

@@ -1,5 +1,5 @@
-// Reads one segment file through a sliding window: verified frames, whole batches, and commit frames
-// searched for after damage. Never writes; recovery.ts decides what a finding means.
+// Reads one WAL segment through a sliding buffer. It verifies frames and batches, and searches for
+// the next commit frame after damage. `recovery.ts` interprets the results.
 
 import { Buffer } from "node:buffer";
 import { crc32 } from "node:zlib";
@@ -20,12 +20,12 @@ import {
 } from "./format.ts";
 
 const WINDOW_BYTES = 1024 * 1024;
-/** The first window: of most segments the first batch is all that is read. */
+/** Initial window size. It is small because often only a segment's first batch is read. */
 const FIRST_WINDOW_BYTES = 16 * 1024;
-/** Zeros to compare preallocated space with: ten times as fast as looking at each byte. */
+/** Zero buffer for detecting preallocated space. Comparing is ten times faster than a byte loop. */
 const ZEROS = Buffer.alloc(WINDOW_BYTES);
 
-/** A valid batch: every frame's checksum and the chain are right. */
+/** A batch whose frame checksums and chained checksum are all valid. */
 export interface Batch {
   readonly start: number;
   /** Offset of the commit frame. */
@@ -35,11 +35,11 @@ export interface Batch {
   readonly commit: Commit;
 }
 
-/** Why there is no valid batch at a place. */
+/** Reason that there is no valid batch at an offset. */
 export interface BadBatch {
   /** Offset of the first invalid frame. */
   readonly badOffset: number;
-  /** True if there are only zeros: nothing was written there. */
+  /** Whether nothing was written there: the frame header is all zeros or the file ends. */
   readonly blank: boolean;
   readonly reason: string;
 }
@@ -52,10 +52,10 @@ export class SegmentReader {
   readonly #seed: number;
   #bytes: Uint8Array<ArrayBuffer> = new Uint8Array(0);
   #view: DataView = viewOf(this.#bytes);
-  /** The window is bytes `#from .. #from + #filled` of the file. */
+  /** File offset of the window, which covers `[#from, #from + #filled)`. */
   #from = 0;
   #filled = 0;
-  /** Whether every load gets new memory, so that views into earlier windows stay valid. */
+  /** Whether each read allocates a new buffer, so that views of earlier windows stay valid. */
   readonly #freshWindows: boolean;
   #windowBytes: number;
 
@@ -71,7 +71,7 @@ export class SegmentReader {
     this.#seed = this.header.kind === "ok" ? this.header.header.seed : 0;
   }
 
-  /** Frees the window's memory; the next access loads it anew. */
+  /** Frees the window's memory. The next access reloads it. */
   release(): void {
     this.#bytes = new Uint8Array(0);
     this.#filled = 0;
@@ -86,12 +86,12 @@ export class SegmentReader {
     return this.#view;
   }
 
-  /** Where file offset `offset`, which must lie in the window, is in `view`. */
+  /** Converts a file offset within the window to an offset in `view`. */
   at(offset: number): number {
     return offset - this.#from;
   }
 
-  /** Brings `offset .. offset + length` into the window; false where the file ends before. */
+  /** Loads `[offset, offset + length)` into the window. Returns false if the file is too short. */
   ensure(offset: number, length: number, keepFrom: number = offset): boolean {
     if (offset >= this.#from && offset + length <= this.#from + this.#filled) return true;
     if (offset + length > this.sizeBytes) return false;
@@ -109,7 +109,7 @@ export class SegmentReader {
     return offset + length <= this.#from + this.#filled;
   }
 
-  /** The type of the verified frame at `offset`, or the reason why there is none. */
+  /** Verifies the frame at `offset` and returns its type, or the reason that it is invalid. */
   frameAt(offset: number, keepFrom: number = offset): FrameType | BadBatch {
     if (!this.ensure(offset, FRAME_HEADER_BYTES, keepFrom)) {
       return { badOffset: offset, blank: true, reason: "the file ends" };
@@ -135,8 +135,8 @@ export class SegmentReader {
   }
 
   /**
-   * Verifies the batch at `start`. The window then holds all of it.
-   * `chainBefore` is undefined if the chain is not known; then the commit frame's own value counts.
+   * Verifies the batch at `start` and leaves all of it in the window. If `chainBefore` is
+   * undefined, the value in the commit frame is trusted.
    */
   batchAt(start: number, limit: number, chainBefore: number | undefined): Batch | BadBatch {
     let chain = chainBefore;
@@ -172,7 +172,7 @@ export class SegmentReader {
     return this.header.kind === "ok" ? this.header.header.sequence : -1;
   }
 
-  /** The first valid commit frame at or after `from` whose batch begins at or after `from`. */
+  /** Finds the first valid commit frame whose batch starts at or after `from`. */
   findCommit(from: number, limit: number): Batch | undefined {
     if (this.header.kind !== "ok") return undefined;
     const end = Math.min(limit, this.sizeBytes);
@@ -186,8 +186,8 @@ export class SegmentReader {
       const blank = rest.length <= ZEROS.length && rest.equals(ZEROS.subarray(0, rest.length));
       const found = blank ? -1 : window.indexOf(pattern, this.at(offset) + 8);
       if (found === -1) {
-        // The last bytes may hold the beginning of the pattern: the next search begins before them, on a frame
-        // boundary.
+        // The pattern may straddle the end of the window, so resume at an aligned offset before the
+        // end.
         offset = Math.max(offset + 8, this.#from + (this.#filled - FRAME_HEADER_BYTES & ~7));
         if (this.#from + this.#filled >= end) return undefined;
         continue;
@@ -210,7 +210,7 @@ export class SegmentReader {
     return undefined;
   }
 
-  /** Walks the frames of a batch or run that was verified before. Bring it into the window first. */
+  /** Yields the offset of each frame in a verified range, which must be in the window. */
   *frames(start: number, end: number): Generator<number> {
     for (let offset = start; offset < end;) {
       yield offset;
@@ -218,7 +218,7 @@ export class SegmentReader {
     }
   }
 
-  /** Bytes of a frame in the window, padding included. */
+  /** Returns the bytes of a frame in the window, including its padding. */
   frame(offset: number): Uint8Array<ArrayBuffer> {
     const at = this.at(offset);
     return this.#bytes.subarray(at, at + frameBytes(this.#view, at));

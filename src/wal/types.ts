@@ -1,9 +1,9 @@
-// The types of the write-ahead log's interface. Configurations and node records are opaque bytes to the log; only their
-// owners read them.
+// Public types of the write-ahead log. The WAL treats configurations and node records as opaque
+// bytes.
 
 import type { LogIndex, NodeId, PartitionId, ReplicaId, Term } from "../base/ids.ts";
 
-/** One entry of a group's Raft log; `type` is the core's entry type, 0..255. */
+/** An entry in a group's Raft log. `type` is the Raft entry type and must fit in one byte. */
 export interface Entry {
   readonly term: Term;
   readonly index: LogIndex;
@@ -18,105 +18,121 @@ export interface HardState {
   readonly commit: LogIndex;
 }
 
-/** A snapshot the log begins after. `confState` is the configuration at `index`, opaque. */
+/**
+ * Snapshot after which a group's log starts. `confState` is the encoded configuration at `index`.
+ */
 export interface SnapshotMarker {
   readonly index: LogIndex;
   readonly term: Term;
   readonly confState: Uint8Array;
 }
 
-/** A configuration that took effect at `index`, opaque. */
+/** An encoded configuration that took effect at `index`. */
 export interface RecordedConfiguration {
   readonly index: LogIndex;
   readonly confState: Uint8Array;
 }
 
-/** One durable step of a group, kept or lost as a whole. */
+/** An atomic update of one group: a crash preserves either all of it or none of it. */
 export interface GroupAppend {
   readonly group: PartitionId;
   readonly hardState?: HardState | null;
-  /** Contiguous indexes; the first one replaces everything from its index on. */
+  /** Entries with contiguous indexes. They overwrite any entries at or after the first index. */
   readonly entries: readonly Entry[];
-  /** An installed snapshot: every entry known so far is dropped, `entries` follow it. */
+  /** Installed snapshot. It replaces all existing entries, and `entries` follow it. */
   readonly snapshot?: SnapshotMarker | null;
 }
 
-/** A place in the log: byte `offset` of segment `segment`. Segment 0 is before all segments. */
+/** A byte position in the log. Segment 0 sorts before all real segments. */
 export interface LogPosition {
   readonly segment: number;
   readonly offset: number;
 }
 
-/** Negative if `a` is before `b`, zero if they are equal, positive if it is after. */
+/**
+ * Returns a negative number if `a` is before `b`, 0 if they are equal, and otherwise a positive
+ * number.
+ */
 export function comparePositions(a: LogPosition, b: LogPosition): number {
   return a.segment - b.segment || a.offset - b.offset;
 }
 
-/** What recovery found of one group. */
+/** Recovered state of one group. */
 export interface RecoveredGroup {
   readonly group: PartitionId;
-  /** 0 if the record of it is lost; the group is damaged then. */
+  /** ID of the local replica, or 0 if its creation record is lost, which also damages the group. */
   readonly replicaId: ReplicaId;
   readonly hardState: HardState;
-  /** The log's entries follow it; null when they start at index 1. */
+  /** Snapshot that precedes the entries, or null if they start at index 1. */
   readonly snapshot: SnapshotMarker | null;
-  /** The newest recorded configuration, if any was recorded after `snapshot`. */
+  /** Latest configuration recorded after `snapshot`, or null. */
   readonly configuration: RecordedConfiguration | null;
-  /** The snapshot's index + 1, whether or not there is an entry. */
+  /** Index after the snapshot's index, whether or not an entry exists there. */
   readonly firstIndex: LogIndex;
-  /** Index and term of the last entry, or of the snapshot, or 0. */
+  /** Index of the last entry, or of the snapshot if there are no entries, or 0. */
   readonly lastIndex: LogIndex;
   readonly lastTerm: Term;
-  /** Why this replica may never again vote or acknowledge (RULES 4); null when it is whole. */
+  /**
+   * Description of the damage, or null if the replica is intact. A damaged replica must never vote
+   * or acknowledge again (invariant: damaged-replica-never-votes).
+   */
   readonly damage: string | null;
 }
 
-/** Acknowledged data that recovery found damaged. */
+/** A corrupt range of the log that contained acknowledged data. */
 export interface Damage {
   readonly from: LogPosition;
   readonly to: LogPosition;
   readonly reason: string;
-  /** Groups the lost batches name; null when that list is unreadable, so that all are damaged. */
+  /**
+   * Groups listed by the lost batches. Null if the list is unreadable, which damages all groups.
+   */
   readonly groups: readonly PartitionId[] | null;
 }
 
-/** What was found after the last whole batch. */
+/** State of the log after its last complete batch. */
 export interface TornTail {
   readonly at: LogPosition;
-  /** False if only zeros follow: a clean end. */
+  /** Whether an incomplete write follows. False if the log ends cleanly with zeros. */
   readonly torn: boolean;
 }
 
-/** Takes one surviving entry. `data` may be kept, but keeps a block of about 1 MiB in memory. */
+/** Callback for one live entry. Retaining `data` keeps a buffer of about 1 MiB in memory. */
 export type EntryVisitor = (group: PartitionId, entry: Entry) => void;
 
-/** The outcome of opening a log. */
+/** Result of opening a log. */
 export interface Recovered {
   readonly nodeId: NodeId;
-  /** True when this open created the log. */
+  /** Whether this call created the log. */
   readonly fresh: boolean;
   readonly groups: ReadonlyMap<PartitionId, RecoveredGroup>;
-  /** Highest deleted replica per partition (RULES 10). */
+  /**
+   * Highest deleted replica ID of each partition. IDs up to this value are never accepted again.
+   */
   readonly tombstones: ReadonlyMap<PartitionId, ReplicaId>;
-  /** Opaque records of the node itself (genesis and the like), newest per kind. */
+  /** Latest opaque node-level record of each kind, such as the genesis record. */
   readonly nodeRecords: ReadonlyMap<number, Uint8Array>;
   readonly damages: readonly Damage[];
   /**
-   * A damaged part of the log may have named groups of which nothing is left. It stays so at later starts, until
-   * {@linkcode Wal.lostGroupsAreKnown}.
+   * Whether damage may have erased all traces of some groups. The flag persists across restarts
+   * until {@linkcode Wal.lostGroupsAreKnown} is called.
    */
   readonly mayHaveLostGroups: boolean;
-  /** How often the log was found damaged, up to 255 times. Newest records of the node may have been lost each time. */
+  /**
+   * Number of times that the log was found damaged, capped at 255. Recent node records may have
+   * been lost each time.
+   */
   readonly losses: number;
   readonly tail: TornTail;
   /**
-   * Visits every group's entries after its snapshot, in index order within a group, each index once.
-   * Yields to the event loop between slices. Call it at most once; segments are kept until it ends.
+   * Visits each entry after each group's snapshot exactly once, in index order within a group.
+   * Yields to the event loop periodically. Call this at most once. No segment is deleted until it
+   * finishes.
    */
   replay(visitor: EntryVisitor): Promise<void>;
 }
 
-/** Why a log can't be opened at all. */
+/** Reason that a log cannot be opened. */
 export type WalErrorCode = "newer-version" | "foreign-segment" | "identity-lost";
 
 export class WalError extends Error {

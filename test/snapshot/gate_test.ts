@@ -1,4 +1,4 @@
-// A bounded number of jobs at a time, first come first served, whatever becomes of them.
+// Tests the FIFO semaphore that limits concurrent snapshot jobs.
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { Gate } from "../../src/snapshot/gate.ts";

@@ -1,4 +1,4 @@
-// Writing a snapshot and loading one take a share of the event loop, in short stretches, however long they are.
+// Tests that writing and loading a snapshot use a bounded share of the event loop, in short slices.
 
 import { assert, assertEquals } from "@std/assert";
 import type { Clock, DiskFile, TimerHandle } from "../../src/platform/ports.ts";
@@ -8,7 +8,10 @@ import { StateLoading } from "../../src/replica/state_loading.ts";
 import { SnapshotFileWriter } from "../../src/snapshot/file_writer.ts";
 import { source } from "./rig.ts";
 
-/** Time that passes by work and by timers only; remembers the stretches of work between timers. */
+/**
+ * Fake clock that advances only through work and timers, and records the longest uninterrupted
+ * slice of work.
+ */
 class WorkClock implements Clock {
   nowMs = 0;
   pausedMs = 0;

@@ -1,4 +1,4 @@
-// Surroundings for snapshot tests: a simulated disk under virtual time and a store on it.
+// Test fixture that provides a snapshot store on a simulated disk with virtual time.
 
 import type { Process } from "../../src/platform/ports.ts";
 import { type SnapshotSource, SnapshotStore } from "../../src/snapshot/mod.ts";
@@ -57,14 +57,14 @@ export function source(index: number, chunks: readonly Uint8Array[]): SnapshotSo
   };
 }
 
-/** Chunks whose content tells their snapshot and place. */
+/** Creates chunks whose content depends on the snapshot index and the chunk's position. */
 export function chunksOf(index: number, sizes: readonly number[]): Uint8Array[] {
   return sizes.map((size, i) =>
     new Uint8Array(size).map((_, j) => (index * 31 + i * 7 + j) & 0xff)
   );
 }
 
-/** All chunks, or the error. */
+/** Reads all chunks of the group's latest snapshot. Returns undefined if there is no snapshot. */
 export async function readAll(
   store: SnapshotStore,
   group = 1,

@@ -1,3 +1,5 @@
+// Tests `SnapshotStore` on a simulated disk, including corruption, crashes and a full disk.
+
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { crc32 } from "node:zlib";
 import { bytesEqual } from "../../src/base/bytes.ts";
@@ -5,7 +7,7 @@ import { DiskError } from "../../src/platform/ports.ts";
 import { SnapshotError } from "../../src/snapshot/mod.ts";
 import { chunksOf, confState, readAll, SnapshotRig, source } from "./rig.ts";
 
-/** assertEquals would print megabytes. */
+/** Compares chunk lists. `assertEquals` would print megabytes on failure. */
 function same(a: Uint8Array[] | undefined, b: Uint8Array[]): boolean {
   return a?.length === b.length && b.every((chunk, i) => bytesEqual(chunk, a[i]));
 }

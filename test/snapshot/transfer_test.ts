@@ -1,3 +1,6 @@
+// Tests snapshot transfer between two simulated nodes, including resumption, message loss,
+// corruption and crashes.
+
 import { assert, assertEquals } from "@std/assert";
 import {
   decodeTransferMessage,
@@ -16,7 +19,7 @@ import { chunksOf, readAll, SnapshotRig, source } from "./rig.ts";
 const CHUNKS = chunksOf(10, [1000, 700_000, 5, 2_000_000, 0, 300_000]);
 const CONTEXT = new Uint8Array([9, 8, 7]);
 
-/** Two nodes and the link between them, 1 ms each way, every message through the codec. */
+/** Two nodes connected by a link with 1 ms latency. Every message passes through the codec. */
 class Pair {
   readonly scheduler = new Scheduler();
   readonly from: SnapshotRig;
@@ -25,7 +28,10 @@ class Pair {
   receiver!: SnapshotReceiver;
   receiverStore!: SnapshotStore;
   readonly installed: { index: number; context: Uint8Array }[] = [];
-  /** Sees and may replace or (undefined) lose what goes to the receiver. */
+  /**
+   * Interceptor for messages to the receiver. It may replace a message, or return undefined to drop
+   * it.
+   */
   toReceiver: (message: ToReceiver) => ToReceiver | undefined = (message) => message;
   pieceBytes = 0;
   #transfers = 0;

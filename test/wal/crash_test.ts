@@ -1,3 +1,5 @@
+// Tests WAL recovery after a crash at every byte of a recorded sequence of disk writes.
+
 import { assert, assertEquals } from "@std/assert";
 import { SimDisk } from "../sim/disk.ts";
 import { LogModel } from "./model.ts";
@@ -6,7 +8,10 @@ import { WalRig } from "./rig.ts";
 
 const SEGMENT_BYTES = 8 * 1024;
 
-/** A log of several groups with rolls, snapshots, truncations and two starts, as a list of changes. */
+/**
+ * Records the disk changes of a multi-group workload with rollovers, snapshots, truncations and a
+ * restart.
+ */
 async function recordLog(seed: string): Promise<{ changes: Change[]; model: LogModel }> {
   const model = new LogModel();
   const rig = new WalRig(seed);
@@ -41,7 +46,7 @@ Deno.test("a crash at every byte loses nothing acknowledged and invents nothing"
   for (const change of changes) {
     const { bytes, offset, path } = change;
     for (let length = 1; bytes !== undefined && length < bytes.length; length++) {
-      // A cut after a zero leaves the same content as the cut before it.
+      // Crashing after a zero byte leaves the same content as crashing before it.
       if (bytes[length - 1] === 0) continue;
       const cut = disk.clone();
       cut.open(path, { create: true }).writeSync(bytes.subarray(0, length), offset!);
@@ -72,7 +77,7 @@ async function recoverAndCompare(
   prefix.durableCount = durableCount;
   const found = prefix.matchRecovered(opened, context);
   if (found % 8 !== 0) return;
-  // Killed right after the start, before anything else: the same again.
+  // A second crash immediately after startup must recover the same state.
   rig.kill();
   const again = await rig.open({ segmentSizeBytes: SEGMENT_BYTES });
   assertEquals(again.recovered.damages, [], context);

@@ -1,3 +1,6 @@
+// Tests that WAL recovery detects corruption, distinguishes it from a torn tail and marks the right
+// groups as damaged.
+
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { crc32 } from "node:zlib";
 import { WalError } from "../../src/wal/mod.ts";
@@ -22,9 +25,9 @@ interface Frame {
   readonly segment: number;
   readonly offset: number;
   readonly end: number;
-  /** Groups its batch's commit frame names. */
+  /** Groups listed in the commit frame of this frame's batch. */
   readonly named: readonly number[];
-  /** Position of its batch among all. */
+  /** Zero-based index of this frame's batch. */
   readonly batch: number;
 }
 
@@ -32,7 +35,7 @@ interface Recorded {
   readonly disk: SimDisk;
   readonly model: LogModel;
   readonly frames: readonly Frame[];
-  /** Segments and where their content ends. */
+  /** End offset of each segment's content. */
   readonly ends: ReadonlyMap<number, number>;
 }
 
@@ -59,7 +62,7 @@ function framesOf(disk: SimDisk): { frames: Frame[]; ends: Map<number, number> }
   return { frames, ends };
 }
 
-/** A log that was closed gracefully, so that all of it lies before the mark. */
+/** Writes a random log and closes it cleanly, so that all of it is before the durable mark. */
 async function record(seed: string, records: number): Promise<Recorded> {
   const model = new LogModel();
   const rig = new WalRig(seed);
@@ -89,7 +92,7 @@ function namedAfter(
   );
 }
 
-/** False when a later checkpoint shows that the lost batch itself deleted the group. */
+/** Returns false if a later checkpoint shows that the lost batch deleted the group. */
 function stillThere(frames: readonly Frame[], damaged: Frame, group: number): boolean {
   const later = frames.find(({ type, batch }) =>
     type === FrameType.CheckpointBegin && batch > damaged.batch
@@ -105,7 +108,7 @@ function damagedGroups({ recovered }: Opened): number[] {
     .map(({ group }) => group).sort();
 }
 
-/** Whatever is not damaged must be as it was. */
+/** Asserts that every undamaged group matches the model. */
 function assertOthersWhole(opened: Opened, model: LogModel, context: string): void {
   const expected = describeModel(model.current);
   const found = describeRecovered(opened);
@@ -124,7 +127,7 @@ Deno.test("a flipped bit before the mark damages the groups that the batch names
   assertEquals([...types].sort(), [1, 2, 3, 4, 5, 6, 7, 8, 9], "every kind of frame is there");
   for (const frame of frames) {
     const { type, segment, offset, end, named } = frame;
-    // Every byte of the header, and every ninth of the payload.
+    // Corrupt every header byte and every ninth payload byte.
     for (let at = offset; at < end; at += at < offset + FRAME_HEADER_BYTES ? 1 : 9) {
       const context = `bit of byte ${at} of segment ${segment}, a ${FrameType[type]} frame`;
       const damaged = disk.clone();
@@ -136,7 +139,7 @@ Deno.test("a flipped bit before the mark damages the groups that the batch names
         assertEquals(groups, null, context);
       } else {
         assertEquals([...groups!].sort(), [...named].sort(), context);
-        // A replica that was created later is another one, whatever became of the group before.
+        // A replica that was created after the damage is unaffected by it.
         const expected = named.filter((group) =>
           !namedAfter(frames, frame, group, FrameType.Created) &&
           !namedAfter(frames, frame, group, FrameType.Tombstone) &&
@@ -157,7 +160,7 @@ Deno.test("suspicion outlives restarts, and the damaged segment's removal", asyn
   const before = damagedGroups(opened);
   assertEquals(before, [...opened.recovered.groups.keys()].sort());
   assert(before.length > 0);
-  // The way out: each replica is replaced under a new replicaId, and the new one is whole.
+  // Replacing a replica under a new replica ID clears the damage for that group only.
   const [first, ...rest] = before;
   const { replicaId } = opened.recovered.groups.get(first)!;
   opened.wal.removeGroup(first, replicaId);
@@ -179,7 +182,7 @@ Deno.test("that whole groups may be lost is known at later starts, until it is k
   disk.rot(segmentPath(segment), offset + 20, 1);
   const { rig, opened } = await reopen(disk);
   assertEquals(opened.recovered.mayHaveLostGroups, true);
-  // Ended at once: the damage itself is found no more.
+  // Crash immediately. The next startup no longer finds the damage itself.
   rig.kill();
   const again = await rig.open(OPTIONS);
   assertEquals([again.recovered.damages, again.recovered.mayHaveLostGroups], [[], true]);

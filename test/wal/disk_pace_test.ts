@@ -1,9 +1,9 @@
-// When a disk counts as slow, and when no more.
+// Tests when the slow-disk detector marks a disk as slow and when it clears the mark.
 
 import { assertEquals } from "@std/assert";
 import { DiskPace } from "../../src/wal/disk_pace.ts";
 
-/** A pace after syncs, each [when it began, how long it took]. */
+/** Creates a detector that has observed the given syncs. */
 function paceAfter(...syncs: [beganMs: number, durationMs: number][]): DiskPace {
   const pace = new DiskPace();
   for (const [beganMs, durationMs] of syncs) {

@@ -1,3 +1,5 @@
+// Tests the WAL's handling of failed syncs, a full disk, oversized batches and invalid appends.
+
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { InvariantError } from "../../src/base/assert.ts";
 import { segmentName } from "../../src/wal/format.ts";
@@ -25,7 +27,7 @@ Deno.test("Wal ends the process when a sync fails, and calls nothing back", asyn
   wal.flush();
   await rig.scheduler.runFor(5000);
   assertEquals(durable, 1, "a failed sync is never tried again");
-  // What the failed sync left in the page cache is not on the disk, whatever sync comes later.
+  // Data from the failed sync is only in the page cache, and no later sync writes it to disk.
   rig.kill({ powerCut: true });
   const again = await rig.open();
   assertEquals(again.recovered.damages, []);
@@ -58,7 +60,7 @@ Deno.test("Wal waits on a full disk, says so, keeps order, and goes on when ther
   await rig.scheduler.runFor(1500);
   assertEquals([wal.diskLow, low], [true, [true]]);
   const order: number[] = [];
-  // The preallocated space is the reserve: some entries are still durable on a full disk.
+  // Preallocated space acts as a reserve, so some entries still become durable on a full disk.
   for (let i = 1; i <= 40; i++) {
     wal.append({ group: 1, entries: entriesFrom(i, 1, 1, 1000) }, () => order.push(i));
     await rig.settle(wal);
@@ -100,7 +102,7 @@ Deno.test("Wal killed on a full disk recovers when there is room", async () => {
   model.matchRecovered(await rig.open(), "after the full disk");
 });
 
-/** Appends entries 1 to `count`, one at a time; returns those that were acknowledged. */
+/** Appends entries 1 to `count` one at a time, and returns the acknowledged indexes. */
 async function appendEach(rig: WalRig, wal: Wal, count: number): Promise<number[]> {
   const acknowledged: number[] = [];
   for (let i = 1; i <= count; i++) {
@@ -110,7 +112,7 @@ async function appendEach(rig: WalRig, wal: Wal, count: number): Promise<number[
   return acknowledged;
 }
 
-/** What was acknowledged is there after a power cut, and nothing is taken for damage. */
+/** Asserts that the acknowledged entries survive a power loss and that no damage is reported. */
 async function assertSurvives(rig: WalRig, acknowledged: readonly number[]): Promise<void> {
   rig.kill({ powerCut: true });
   const again = await rig.open();
@@ -121,7 +123,7 @@ async function assertSurvives(rig: WalRig, acknowledged: readonly number[]): Pro
 Deno.test("Wal trusts no prepared segment that a call without room left unfinished, and lives on", async () => {
   const calls = [["sync", 1], ["sync", 2], ["write", 1], ["write", 2], ["create", 1]] as const;
   for (const [kind, failing] of calls) {
-    // What a power cut takes of the failed call is drawn anew each time.
+    // The seed determines which unsynced data the power loss discards.
     for (let seed = 1; seed <= 6; seed++) {
       const rig = new WalRig(seed);
       await rig.open();
@@ -186,7 +188,7 @@ Deno.test("a start on a full disk takes the room of what was prepared", async ()
     rig.disk.quotaBytes = rig.disk.usedBytes();
     const again = await rig.open();
     assertEquals(indexes(again.entries.get(1)), acknowledged, `start ${start}`);
-    // As a node does at each start.
+    // A node writes a node record on every startup.
     let durable = false;
     again.wal.putNodeRecord(1, new Uint8Array(100), () => durable = true);
     await rig.settle(again.wal, 100);
@@ -226,7 +228,7 @@ Deno.test("Wal splits what gathered into batches of the allowed size", async () 
   wal.createGroup(1, 1);
   const order: number[] = [];
   for (let i = 1; i <= 60; i++) {
-    // One in ten is larger than a batch: it goes alone.
+    // Every tenth record exceeds the batch limit and is written alone.
     const size = i % 10 === 0 ? 6000 : 500;
     wal.append({ group: 1, entries: entriesFrom(i, 1, 1, size) }, () => order.push(i));
   }

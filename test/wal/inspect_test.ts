@@ -1,3 +1,5 @@
+// Tests the reports that `wal:inspect` prints for intact and damaged logs and snapshots.
+
 import { assert, assertEquals } from "@std/assert";
 import { inspectLog, inspectSnapshots } from "../../scripts/wal_inspect.ts";
 import { SnapshotStore } from "../../src/snapshot/mod.ts";

@@ -1,6 +1,7 @@
-// What a log must say after any prefix of the records appended to it, and random workloads to feed both.
-// A crash may cut the unacknowledged end off, and nothing else: recovery must equal some prefix that
-// holds every acknowledged record.
+// Reference model of the WAL and a random workload generator for model-based tests.
+//
+// A crash may lose only an unacknowledged suffix of the records. The recovered state must therefore
+// equal the model's state after some prefix that includes every acknowledged record.
 
 import { assert } from "@std/assert";
 import { crc32 } from "node:zlib";
@@ -30,7 +31,7 @@ export function digestOf(entry: Entry): string {
   return `${entry.index}/${entry.term}/${entry.type}/${entry.data.length}/${crc32(entry.data)}`;
 }
 
-/** A group as one line, comparable between model and recovery. */
+/** Formats a group as one line, for comparing the model with the recovered state. */
 function describeModelGroup(group: ModelGroup): string {
   const { replicaId, hardState: { term, vote, commit }, snapshot, configuration, entries } = group;
   return `${replicaId} ${term}/${vote}/${commit} ${snapshot?.index}/${snapshot?.term} ` +
@@ -77,19 +78,22 @@ export function flatten(lines: ReadonlyMap<string, string>): string {
   return [...lines].sort(([a], [b]) => a < b ? -1 : 1).map((line) => line.join(": ")).join("\n");
 }
 
-/** The history of a log: every record appended, how many are durable, and the state after each. */
+/** History of a log: the state after each appended record, and the number of durable records. */
 export class LogModel {
-  /** After 0, 1, 2, … records. */
+  /** `states[n]` is the state after `n` records. */
   readonly states: ModelState[] = [EMPTY];
   durableCount = 0;
-  /** Distinguishes entries that would otherwise look alike. */
+  /** Counter that makes otherwise identical entries distinct. */
   #nonce = 0;
 
   get current(): ModelState {
     return this.states[this.states.length - 1];
   }
 
-  /** Goes on from what recovery found, which is one of the states from `durableCount` on. */
+  /**
+   * Returns the record count whose state matches the recovered state. Throws if no state at or
+   * after `durableCount` matches.
+   */
   matchRecovered(opened: Opened, context: string): number {
     const found = flatten(describeRecovered(opened));
     for (let i = this.states.length - 1; i >= this.durableCount; i--) {
@@ -102,7 +106,7 @@ export class LogModel {
     );
   }
 
-  /** The log was recovered with the state after `count` records, all durable now. */
+  /** Rewinds the model to the recovered state after `count` records, which are now all durable. */
   restartAt(count: number): void {
     this.states.length = count + 1;
     this.durableCount = count;
@@ -168,7 +172,7 @@ export class LogModel {
   #configuration(wal: Wal, id: number, group: ModelGroup): void {
     const index = lastIndexOf(group);
     if (index <= (group.snapshot?.index ?? 0)) return;
-    // Recorded without a callback: it is durable with the next record's.
+    // This record has no callback, so the next record's callback confirms both.
     wal.recordConfiguration(id, index, CONF);
     this.#pushGroup(id, { ...group, configuration: index });
     const next = this.current.groups.get(id)!;
@@ -207,9 +211,9 @@ export class LogModel {
       snapshot = installed;
       configuration = 0;
       kept = [];
-    } // One in six replaces part of the suffix, as a new leader's entries do.
+    } // One in six appends overwrites a suffix, as a new leader would.
     else if (kept.length > 0 && random.int(6) === 0) {
-      // Never what a recorded, hence committed, configuration rests on.
+      // Entries up to a recorded configuration are committed and must not be overwritten.
       const fixed = kept.filter(({ index }) => index <= group.configuration).length;
       kept = kept.slice(0, fixed + random.int(kept.length - fixed + 1));
     }
@@ -219,7 +223,7 @@ export class LogModel {
       if (data.length > 3) data[0] = this.#nonce++;
       return { term, index: first + i, type: random.int(3), data };
     });
-    // Without new entries nothing was replaced.
+    // An append without entries overwrites nothing.
     if (entries.length === 0 && installed === null) kept = group.entries;
     const withHardState = random.int(2) === 0 || entries.length === 0;
     if (withHardState) {

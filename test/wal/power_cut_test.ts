@@ -1,3 +1,5 @@
+// Randomized model-based test of WAL recovery after repeated process crashes and power losses.
+
 import { assertEquals } from "@std/assert";
 import { DiskError } from "../../src/platform/ports.ts";
 import type { WalOptions } from "../../src/wal/mod.ts";
@@ -21,17 +23,17 @@ async function cutStart(rig: WalRig, options: Partial<WalOptions>): Promise<void
   }
   rig.disk.onCall = undefined;
   rig.kill({ powerCut: rig.random.int(2) > 0 });
-  rig.ends.length = 0; // a dead process may still complain
+  rig.ends.length = 0; // a killed process may still report a fatal error
 }
 
-/** Random work, then a crash of the process or the machine at a random moment, again and again. */
+/** Repeatedly runs a random workload and then crashes the process or machine at a random time. */
 async function live(seed: string): Promise<void> {
   const rig: WalRig = new WalRig(seed, { syncDelayMs: () => rig.random.float() * 3 });
   const model = new LogModel();
   const options = { segmentSizeBytes: 6 * 1024, batchSizeBytesMax: 1024 };
   for (let incarnation = 0; incarnation < INCARNATIONS; incarnation++) {
     const context = `seed ${seed}, incarnation ${incarnation}`;
-    // The start itself may be cut short, more than once.
+    // Startup itself may be interrupted, possibly several times.
     while (rig.random.int(3) === 0) await cutStart(rig, options);
     const opened = await rig.open(options);
     assertEquals(opened.recovered.damages, [], context);

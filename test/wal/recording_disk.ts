@@ -1,10 +1,13 @@
-// A disk that keeps a list of everything that changes it, so that a crash can be staged after any byte of
-// any write.
+// `Disk` wrapper that records every modification, so that a test can simulate a crash after any
+// byte of any write.
 
 import type { Disk, DiskFile, OpenOptions } from "../../src/platform/ports.ts";
 import type { SimDisk } from "../sim/disk.ts";
 
-/** One change; `bytes` only for writes. `durableCount` is the model's when it happened. */
+/**
+ * One disk modification. `bytes` is set only for writes. `durableCount` is the model's value at the
+ * time of the modification.
+ */
 export interface Change {
   readonly path: string;
   readonly bytes?: Uint8Array;
@@ -17,7 +20,7 @@ export interface Change {
 export class RecordingDisk implements Disk {
   readonly changes: Change[] = [];
   readonly #inner: Disk;
-  /** Where open files are by now: they stay the same files when they are renamed. */
+  /** Current path of each open file, updated on rename. */
   readonly #places: { path: string }[] = [];
   readonly #counts: () => { durableCount: number; recordCount: number };
 

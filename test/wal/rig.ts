@@ -1,5 +1,5 @@
-// A node's surroundings for log tests: virtual time, a simulated disk, and a process whose end is noted
-// instead of suffered.
+// Test fixture for the WAL, with virtual time, a simulated disk, and a `Process` that records fatal
+// errors instead of exiting.
 
 import type { Log, Process } from "../../src/platform/ports.ts";
 import { type Entry, type Recovered, Wal, type WalOptions } from "../../src/wal/mod.ts";
@@ -15,7 +15,7 @@ export const silentLog: Log = { log() {}, with: () => silentLog };
 export interface Opened {
   readonly wal: Wal;
   readonly recovered: Recovered;
-  /** Surviving entries per group, as replayed. */
+  /** Replayed entries of each group. */
   readonly entries: Map<number, Entry[]>;
 }
 
@@ -66,7 +66,7 @@ export class WalRig {
     return { wal, recovered, entries };
   }
 
-  /** The process dies; `powerCut` takes unsynced writes with it. */
+  /** Kills the process. With `powerCut`, unsynced writes may also be lost. */
   kill(options: { powerCut?: boolean } = {}): void {
     this.incarnation.kill();
     if (options.powerCut) this.disk.powerCut(this.random);
@@ -75,7 +75,7 @@ export class WalRig {
     this.clock = new SimClock(this.incarnation);
   }
 
-  /** Flushes and lets time pass until nothing is in flight. */
+  /** Flushes the log and advances virtual time by `durationMs`. */
   async settle(wal: Wal, durationMs = 5): Promise<void> {
     wal.flush();
     await this.scheduler.runFor(durationMs);

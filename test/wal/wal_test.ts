@@ -1,3 +1,5 @@
+// Tests the WAL's normal operation: opening, group commit, segment rollover and locking.
+
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { DiskError } from "../../src/platform/ports.ts";
 import { Wal } from "../../src/wal/mod.ts";

@@ -39,6 +39,9 @@ export const BlockType = {
   Moment: 9,
 } as const;
 
+/** The request header in which a client names the highest block type that it can read. */
+export const BLOCK_TYPES_HEADER = "pontoon-block-types";
+
 export type BlockType = typeof BlockType[keyof typeof BlockType];
 
 export const BLOCK_HEADER_SIZE_BYTES = 26;

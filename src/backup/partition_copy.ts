@@ -74,6 +74,8 @@ export function* contentSteps(state: StoreState): Generator<void, ContentSum> {
 
 /** What a copy is to hold. */
 export interface CopyQuery {
+  /** Sends an empty `Items` block first, to find out whether the client can read such blocks. */
+  readonly probes?: boolean;
   /** Resumes a copy that was cut off after this key. */
   readonly after?: string;
   /** `hash`: beginning and end only. */
@@ -83,7 +85,7 @@ export interface CopyQuery {
 /** The copy's blocks, numbered from 0, and `undefined` where a step made none. */
 export function* copyBlocks(
   source: CopySource,
-  { after, want }: CopyQuery,
+  { after, want, probes }: CopyQuery,
 ): Generator<Block | undefined, void> {
   const { partition, state } = source;
   let sequence = 0;
@@ -98,6 +100,7 @@ export function* copyBlocks(
   if (want === "records") {
     const writer = new BytesWriter(2 * RECORDS_SIZE_BYTES);
     const pieces = new BytesWriter();
+    if (probes) yield block(BlockType.Items, pieces.take());
     // No key lies between a key and the same key with a zero byte appended.
     for (const record of liveRecords(state, after === undefined ? "" : after + "\0")) {
       for (const piece of piecesIn(state, record)) {

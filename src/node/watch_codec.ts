@@ -2,6 +2,7 @@
 //
 //   request: kind u8 = 9 | partition u32 | position: revision f64, sub-index u32 | wait u32, ms
 //            | filter u8 (0 prefix, 1 key) | its text: u16 length, bytes
+//            | from feature level `LongDocuments` on, optionally: documents u8 (0 all, 1 latest)
 //   answer:  the JSON header of forward.ts with `eventCount`, then for each event revision f64
 //            | sub-index u32 | kind u8 (0 put, 1 delete, 2 expire) | key: u16 length, bytes | for put: create
 //            revision f64 | expiry f64 (0: none) | content type: u8 length, bytes | value
@@ -10,12 +11,13 @@
 import { BytesReader, BytesWriter, CodecError } from "../base/codec.ts";
 import type { PartitionId } from "../base/ids.ts";
 import { readStoredValue, writeStoredValue } from "../store/mod.ts";
-import type { WatchEvent } from "../store/types.ts";
+import type { WatchEvent, WatchFilter } from "../store/types.ts";
 import { openAnswer, packedWith, RequestKind } from "./forward.ts";
 import type { EventsAnswer, Failure } from "./service.ts";
 import type { EventQuery } from "./hosting/watch_hub.ts";
 
 const KINDS = ["put", "delete", "expire"] as const;
+const DOCUMENTS = ["all", "latest"] as const;
 
 interface EventsRequest extends EventQuery {
   /** How long to wait for the first event, 0: not at all. */
@@ -27,9 +29,11 @@ export function encodeEventsRequest(
   { position, filter, waitMs }: EventsRequest,
 ): Uint8Array<ArrayBuffer> {
   const text = filter.kind === "key" ? filter.key : filter.prefix;
-  return new BytesWriter(text.length + 40).u8(RequestKind.Events).u32(partition)
+  const writer = new BytesWriter(text.length + 40).u8(RequestKind.Events).u32(partition)
     .f64(position.revision).u32(position.subIndex).u32(waitMs)
-    .u8(filter.kind === "key" ? 1 : 0).u16(text.length).latin1(text).take();
+    .u8(filter.kind === "key" ? 1 : 0).u16(text.length).latin1(text);
+  if (filter.documents !== undefined) writer.u8(DOCUMENTS.indexOf(filter.documents));
+  return writer.take();
 }
 
 /** What follows kind and partition. Throws CodecError. */
@@ -38,12 +42,12 @@ export function readEventsRequest(reader: BytesReader): EventsRequest {
   const waitMs = reader.u32();
   const byKey = reader.boolean();
   const text = reader.latin1(reader.u16());
+  const filter: WatchFilter = byKey ? { kind: "key", key: text } : { kind: "prefix", prefix: text };
+  if (reader.remaining === 0) return { position, waitMs, filter };
+  const documents = DOCUMENTS[reader.u8()];
+  if (documents === undefined) throw new CodecError("an unknown choice of documents");
   reader.end();
-  return {
-    position,
-    waitMs,
-    filter: byKey ? { kind: "key", key: text } : { kind: "prefix", prefix: text },
-  };
+  return { position, waitMs, filter: { ...filter, documents } };
 }
 
 export function encodeEventsAnswer(answer: EventsAnswer | Failure): Uint8Array<ArrayBuffer> {

@@ -76,6 +76,11 @@ export class History {
     return { revision: this.#floorRevision, subIndex: this.#floorSubIndex };
   }
 
+  /** The revision of `floor`. */
+  get floorRevision(): Revision {
+    return this.#floorRevision;
+  }
+
   /** A copy that later changes of either side do not touch; `heap` is a clone made in the same step. */
   clone(heap: RecordHeap): History {
     const copy = new History(heap, this.#ring.clone());
@@ -249,6 +254,16 @@ export class History {
       // Lengths tell most keys apart, and a whole history has to be looked through in a moment.
       if (page.keyLength(at) !== key.length || page.removal(at) !== undefined) continue;
       if (page.key(at) === key) return true;
+    }
+    return false;
+  }
+
+  /** Whether `key` changes again after `position` within the same revision. */
+  changesAgain(key: Key, position: WatchPosition): boolean {
+    for (let i = this.#firstAfter(position); i < this.#count; i++) {
+      if (this.#revisionOf(i) !== position.revision) return false;
+      const place = this.#placeOf(i);
+      if (this.#heap.pageOf(place).key(this.#heap.offsetOf(place)) === key) return true;
     }
     return false;
   }

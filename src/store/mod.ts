@@ -42,6 +42,7 @@ export {
 export { listsChangeIn } from "./long/change.ts";
 export { LongDraft, NewItem, scoreAt } from "./long/draft.ts";
 export { type Lists, listsMadeBy, piecesOf } from "./long/edits.ts";
+export { DocumentRenderer } from "./long/documents.ts";
 export { LongValues } from "./long/long_values.ts";
 export type { ItemList } from "./long/item_list.ts";
 export { compareBytes, Item } from "./long/leaf.ts";
@@ -54,6 +55,7 @@ export {
   compressedBytes,
   copiedValue,
   isLong,
+  LONG_MARK,
   type LongMark,
   plainLength,
   plainValue,

@@ -187,7 +187,11 @@ Deno.test("a copy is released soon after it was taken, and one that takes too mu
     log: api.log,
     requestTimeoutMs: 5000,
   }, 100_000);
-  const small = await routes.copy(rawRequest("GET", `${BASE}/copy`));
+  const small = await routes.copy(rawRequest("GET", `${BASE}/copy`), {
+    name: "",
+    hasGone: false,
+    signal: new AbortController().signal,
+  });
   await api.scheduler.runFor(6_000);
   assertEquals(frozen.map(isReleased), [true, false], "what nothing has replaced takes nothing");
   await fill(api, 300);
@@ -257,4 +261,44 @@ Deno.test("what can't be served is refused with its reason", async () => {
   assertEquals(elsewhere.json.leader, "http://h:1");
   api.node.partitions = [];
   assertEquals((await api.get(`${BASE}/copy`)).status, 503);
+});
+
+async function withLongValue(): Promise<Api> {
+  const api = new Api();
+  const headers = { "content-type": "application/x-redis-list+json", "if-none-match": "*" };
+  const body = new TextEncoder().encode('["a"]');
+  assertEquals((await api.call("POST", "/key/list/items", { body, headers })).status, 201);
+  return api;
+}
+
+/** Starts a copy and hangs up at the first `Items` block. Returns the response's status and text. */
+async function hangUpAtItems(api: Api, headers: HeadersInit = {}): Promise<[number, string]> {
+  const request = rawRequest("GET", `${BASE}/copy`, { headers });
+  const response = await settled(api, Promise.resolve(api.app.fetch(request)));
+  if (!response.ok) return [response.status, await response.text()];
+  const stream = response.body!.getReader();
+  const reader = new BlockReader();
+  do reader.push((await settled(api, stream.read())).value!); while (
+    reader.next()!.type !== BlockType.Items
+  );
+  await stream.cancel();
+  return [response.status, ""];
+}
+
+Deno.test("a backup tool that keeps hanging up at items is told to upgrade", async () => {
+  const api = await withLongValue();
+  assertEquals([(await hangUpAtItems(api))[0], (await hangUpAtItems(api))[0]], [200, 200]);
+  const [status, text] = await hangUpAtItems(api);
+  assertEquals(status, 409);
+  assert(text.includes("upgrade kv"), text);
+  // The upgraded tool on the same machine is served.
+  assertEquals((await blocksOf(api, `${BASE}/copy`)).at(-1)!.type, BlockType.End);
+});
+
+Deno.test("a backup tool that reads items, or says that it can, is never refused", async () => {
+  const api = await withLongValue();
+  for (let i = 0; i < 4; i++) {
+    assertEquals((await blocksOf(api, `${BASE}/copy`)).at(-1)!.type, BlockType.End);
+    assertEquals((await hangUpAtItems(api, { "pontoon-block-types": "9" }))[0], 200);
+  }
 });

@@ -41,7 +41,7 @@ class Replica {
     return new LocalEvents(this.hosted, {
       position: { revision, subIndex: WHOLE_REVISION },
       filter,
-    });
+    }, { defer: (run) => (queueMicrotask(run), { cancel() {} }) });
   }
 }
 

@@ -116,10 +116,11 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     breaks: "transactions are serializable",
     seenIn: "a transaction that ends at its first failing operation, without undoing the others",
     file: "src/store/store.ts",
-    target: "    const results = operations.map((operation) => this.#operate(operation));",
+    target:
+      "    const results = operations.map((operation) => this.#operate(operation, renderer));",
     replacement: `    const results: TxnOperationResult[] = [];
     for (const operation of operations) {
-      const one = this.#operate(operation);
+      const one = this.#operate(operation, renderer);
       results.push(one);
       if (one.kind === "delete" && !one.deleted) break;
     }`,

@@ -4,6 +4,7 @@
 // their time, and how a stream that broke off is resumed.
 
 import {
+  BLOCK_TYPES_HEADER,
   BlockType,
   copyBlocks,
   type CopyQuery,
@@ -20,12 +21,14 @@ import {
   PARTITION_COPIES_MAX,
   PARTITION_COPIES_OUTLIVED_BYTES_MAX,
 } from "../../base/limits.ts";
+import type { Client } from "../../node/answers.ts";
 import type { RequestOptions } from "../../node/service.ts";
 import type { TimerHandle } from "../../platform/ports.ts";
 import { plainLength, type WatchPosition, WHOLE_REVISION } from "../../store/mod.ts";
 import type { WatchEvent } from "../../store/types.ts";
 import { decodeBase64Url } from "../base64url.ts";
-import { CopyStream } from "./copy_stream.ts";
+import { CopyStream, type Probe } from "./copy_stream.ts";
+import { OldBackupTools, UPGRADE_ADVICE } from "./old_backup_tools.ts";
 import type { RouteParts } from "../parts.ts";
 import { failureResponse, problem, RequestError } from "../problem.ts";
 import { forwardMode, RequestHeaders, timeoutMsOf } from "../request_headers.ts";
@@ -61,6 +64,7 @@ function sinceMs({ stream, idleSinceMs }: KeptCopy): number {
 export class BackupRoutes {
   readonly #options: RouteParts;
   readonly #copies = new Map<string, KeptCopy>();
+  readonly #oldTools: OldBackupTools;
   #count = 0;
   #requestsSeen = 0;
   #busyMs = -Infinity;
@@ -70,13 +74,14 @@ export class BackupRoutes {
 
   constructor(options: RouteParts, outlivedBytesMax = PARTITION_COPIES_OUTLIVED_BYTES_MAX) {
     this.#options = options;
+    this.#oldTools = new OldBackupTools(options.clock);
     this.#outlivedBytesMax = outlivedBytesMax;
   }
 
   // ------------------------------------------------------------------------------------------- copies
 
   /** Answers GET …/copy. Rejects with RequestError. */
-  async copy(request: Request): Promise<Response> {
+  async copy(request: Request, client: Client): Promise<Response> {
     const { path, query } = splitUrl(request.url);
     const parameters = parseQuery(query, ["want", "copy", "after64", "leaderless"]);
     const options = this.#requestOptions(request);
@@ -87,11 +92,15 @@ export class BackupRoutes {
     if (name === undefined && wish.after !== undefined) {
       throw new RequestError("invalid-parameter", "after64 goes on with a copy: name it");
     }
+    const mayBeOld = name === undefined && wish.want === "records" &&
+      !request.headers.has(BLOCK_TYPES_HEADER);
+    const verdict = mayBeOld ? this.#oldTools.begin(client.name, partition) : undefined;
+    if (verdict === "refuse") return problem("conflict", UPGRADE_ADVICE);
     const kept = name === undefined
       ? await this.#begin(partition, options, flagOf(parameters, "leaderless"))
       : this.#kept(name, partition);
     if (kept instanceof Response) return kept;
-    return this.#answer(kept, wish);
+    return this.#answer(kept, wish, kept.source.state.records.longCount > 0 ? verdict : undefined);
   }
 
   #kept(name: string, partition: PartitionId): KeptCopy | Response {
@@ -168,18 +177,18 @@ export class BackupRoutes {
     }
   }
 
-  #answer(kept: KeptCopy, wish: CopyQuery): Response {
+  #answer(kept: KeptCopy, wish: CopyQuery, probe: Probe | undefined): Response {
     const { clock, log } = this.#options;
     const { source } = kept;
     // A client that asks again has lost its connection, even if this node has not noticed.
     kept.stream?.cut("the copy is read by another request");
-    const blocks = copyBlocks(source, wish);
+    const blocks = copyBlocks(source, { ...wish, probes: probe !== undefined });
     const stream: CopyStream = new CopyStream(clock, log, blocks, this.#isBusy, (isWhole) => {
       if (kept.stream !== stream) return;
       kept.stream = undefined;
       kept.isTaken = isWhole;
       kept.idleSinceMs = clock.monotonicMs();
-    });
+    }, probe);
     kept.stream = stream;
     kept.isNew = false;
     return blocksResponse(stream.stream, source.partition, source.applied);

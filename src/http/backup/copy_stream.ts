@@ -1,7 +1,7 @@
 // One stream of a partition's copy: makes block after block as the client reads them, and takes only a small part of
 // the event loop's time. Owns the pace; does not know what the blocks hold.
 
-import { type Block, encodeBlock } from "../../backup/mod.ts";
+import { type Block, BlockType, encodeBlock } from "../../backup/mod.ts";
 import type { Clock, Log } from "../../platform/ports.ts";
 
 /** Pause for each ms of work, ms: a copy takes a tenth of the event loop at most while clients want something, */
@@ -12,6 +12,12 @@ const PAUSE_RATIO_IDLE = 1;
 const PAUSE_MS_MIN = 1;
 /** After this many steps without a pause, other work that is ready goes first. */
 const STEPS_AT_ONCE = 8;
+
+/** A pause after the first `Items` block. A client that cannot read the block hangs up meanwhile. */
+export interface Probe {
+  readonly pauseMs: number;
+  onHangUp(): void;
+}
 
 export class CopyStream {
   readonly stream: ReadableStream<Uint8Array>;
@@ -24,6 +30,9 @@ export class CopyStream {
   #owedMs = 0;
   #steps = 0;
   #over = false;
+  #probe: Probe | undefined;
+  /** Whether the probe's block is the last one that was sent. */
+  #isProbing = false;
   /** Monotonic time at which the client last read something. */
   takenMs: number;
 
@@ -37,7 +46,9 @@ export class CopyStream {
     blocks: Generator<Block | undefined, void>,
     isBusy: () => boolean,
     onEnd: (isWhole: boolean) => void,
+    probe?: Probe,
   ) {
+    this.#probe = probe;
     this.#isBusy = isBusy;
     this.#clock = clock;
     this.#log = log;
@@ -48,7 +59,10 @@ export class CopyStream {
     this.stream = new ReadableStream({
       start: (controller) => void (this.#controller = controller),
       pull: (controller) => this.#pull(controller),
-      cancel: () => this.#end(false),
+      cancel: () => {
+        if (this.#isProbing) probe?.onHangUp();
+        this.#end(false);
+      },
     }, { highWaterMark: 0 });
   }
 
@@ -64,6 +78,11 @@ export class CopyStream {
       const block = await this.#next();
       if (this.#over) return;
       this.takenMs = this.#clock.monotonicMs();
+      this.#isProbing = this.#probe !== undefined && block?.type === BlockType.Items;
+      if (this.#isProbing) {
+        this.#owedMs += this.#probe!.pauseMs;
+        this.#probe = undefined;
+      }
       if (block !== undefined) return controller.enqueue(encodeBlock(block));
       controller.close();
       this.#end(true);

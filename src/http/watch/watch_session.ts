@@ -82,7 +82,7 @@ export class WatchSession {
   /** `positions` ascend by partition. */
   constructor(host: SessionHost, filter: WatchFilter, positions: readonly PartitionPosition[]) {
     this.#host = host;
-    this.#filter = filter;
+    this.#filter = { ...filter, documents: "all" };
     this.#positions = [...positions];
     this.#pending = new Array(positions.length);
     this.#sourcelessSinceMs = new Array(positions.length);

@@ -3,6 +3,7 @@
 // changes.
 
 import type { PartitionId } from "../../base/ids.ts";
+import { Level } from "../../base/levels.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { WatchPosition } from "../../store/mod.ts";
 import { failure } from "../failure.ts";
@@ -13,7 +14,7 @@ import { decodeEventsAnswer, encodeEventsRequest } from "../watch_codec.ts";
 import { type EventBatch, type EventQuery, isBehind, type Waiter } from "../hosting/watch_hub.ts";
 import type { NodeParts } from "./node_parts.ts";
 
-type WatchSourceParts = Pick<NodeParts, "clock" | "hosting" | "leaders" | "transport">;
+type WatchSourceParts = Pick<NodeParts, "clock" | "hosting" | "leaders" | "topology" | "transport">;
 
 /** How long another node is asked to wait for the first event. */
 const REMOTE_WAIT_MS = 10_000;
@@ -38,10 +39,12 @@ export class LocalEvents implements PendingEvents {
   readonly result: Promise<EventsAnswer | Failure>;
   readonly #hosted: HostedData;
   readonly #query: EventQuery;
+  readonly #clock: Pick<Clock, "defer">;
   #waiter: Waiter | undefined;
   #settle: (answer: EventsAnswer | Failure) => void = () => {};
 
-  constructor(hosted: HostedData, query: EventQuery) {
+  constructor(hosted: HostedData, query: EventQuery, clock: Pick<Clock, "defer">) {
+    this.#clock = clock;
     this.#hosted = hosted;
     this.#query = query;
     this.result = new Promise((settle) => {
@@ -56,6 +59,7 @@ export class LocalEvents implements PendingEvents {
     const batch = data.hub.read({ ...this.#query, position });
     if (batch === undefined) this.#settle(GONE);
     else if (mayWait && batch.complete && batch.events.length === 0) this.#wait();
+    else if (batch.isCostly) this.#clock.defer(() => this.#answer(batch));
     else this.#answer(batch);
   }
 
@@ -116,14 +120,16 @@ class RemoteEvents implements PendingEvents {
   }
 
   static async #ask(
-    { clock, leaders, transport }: WatchSourceParts,
+    { clock, leaders, topology, transport }: WatchSourceParts,
     partition: PartitionId,
     query: EventQuery,
     waitMs: number,
   ): Promise<EventsAnswer | Failure> {
     const node = leaders.replicaElsewhere(partition);
     if (node !== undefined) {
-      const body = encodeEventsRequest(partition, { ...query, waitMs });
+      const knowsDocuments = topology.map.level >= Level.LongDocuments;
+      const filter = knowsDocuments ? query.filter : { ...query.filter, documents: undefined };
+      const body = encodeEventsRequest(partition, { ...query, filter, waitMs });
       const result = await transport.request(node, body, waitMs + REMOTE_GRACE_MS, true);
       if (result.kind === "answered") {
         const answer = readable(decodeEventsAnswer, result.body);
@@ -155,7 +161,7 @@ export function eventsFrom(
   if (hosted === undefined || !isWhole(hosted)) {
     return new RemoteEvents(parts, partition, query, waits ? REMOTE_WAIT_MS : 0);
   }
-  const pending = new LocalEvents(hosted, query);
+  const pending = new LocalEvents(hosted, query, parts.clock);
   if (!waits) pending.nudge();
   return pending;
 }
@@ -167,7 +173,7 @@ export async function eventsForPeer(
   waitMs: number,
   clock: Clock,
 ): Promise<EventsAnswer | Failure> {
-  const pending = new LocalEvents(hosted, query);
+  const pending = new LocalEvents(hosted, query, clock);
   const timer = clock.setTimer(waitMs, () => pending.nudge());
   const answer = await pending.result;
   timer.cancel();

@@ -4,6 +4,7 @@
 import type { Revision } from "../../base/ids.ts";
 import { type Lease, Leases } from "../leases.ts";
 import type { ListsChange } from "../long/change.ts";
+import type { LongVersion } from "../long/documents.ts";
 import { CountedLists, type Lists } from "../long/edits.ts";
 import { plainRecord } from "../records/record_page.ts";
 import { compareKeys } from "../tree.ts";
@@ -47,6 +48,8 @@ export class Overlay {
   readonly changes: Change[] = [];
   /** The items of long values that were edited or moved here. */
   readonly #lists = new Map<Key, CountedLists>();
+  /** The versions that these edits and moves leave. */
+  readonly #versions = new Map<Key, LongVersion>();
   /** As they will be after this transaction; a copy of the store's once something has changed. */
   #leases: Leases;
   #ownsLeases = false;
@@ -101,6 +104,11 @@ export class Overlay {
     return this.#lists.get(key) ?? new CountedLists(this.#table.lists?.(key) ?? []);
   }
 
+  /** Returns the current version of the long value that `key` holds. */
+  versionOf(key: Key): LongVersion {
+    return this.#versions.get(key) ?? { base: this.#table.lists?.(key) ?? [], edits: [] };
+  }
+
   /** Edits a long value, if its items allow it; undefined if they don't. */
   edit(operation: EditOperation, live: RecordView | undefined): Revision | undefined {
     const { key, contentType, isNew, edits, expiry = { kind: "keep" } } = operation;
@@ -108,6 +116,8 @@ export class Overlay {
     const lists = isNew ? new CountedLists([]) : this.#listsOf(key);
     if (!lists.take(edits)) return undefined;
     this.#lists.set(key, lists);
+    const before = isNew ? { base: [], edits: [] } : this.versionOf(key);
+    this.#versions.set(key, { base: before.base, edits: [...before.edits, edits] });
     return this.set(key, LONG_MARK, contentType, expiry, live, { kind: "edit", isNew, edits });
   }
 
@@ -123,6 +133,7 @@ export class Overlay {
     let lists: ListsChange | undefined;
     if (isLong(value)) {
       this.#lists.set(key, this.#listsOf(from.key));
+      this.#versions.set(key, this.versionOf(from.key));
       lists = { kind: "move", from: from.key };
     }
     const revision = this.set(key, value, contentType, expiry, live, lists);

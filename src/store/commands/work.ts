@@ -1,6 +1,7 @@
 // What the operations of one transaction work on, and how much of it: the overlay, and the bounds of what they may read,
 // write and answer together.
 
+import type { DocumentRenderer, LongVersion } from "../long/documents.ts";
 import { plainRecord } from "../records/record_page.ts";
 import type {
   ContentType,
@@ -13,7 +14,7 @@ import type {
   TxnOperationResult,
   TxnUsage,
 } from "../types.ts";
-import { storedLength, type StoredValue } from "../value.ts";
+import { isLong, storedLength, type StoredValue } from "../value.ts";
 import type { Overlay } from "./overlay.ts";
 
 /** Why the whole transaction fails, however it treats failing operations. */
@@ -36,6 +37,9 @@ export class Work {
   #rangeKeys = 0;
   #workBytes = 0;
   #answerBytes = 0;
+  /** Records of long values in the answer, with the version that each was read at. */
+  readonly #longRecords: { record: { value: StoredValue } & RecordView; version: LongVersion }[] =
+    [];
 
   constructor(overlay: Overlay, limits: TxnLimits) {
     this.overlay = overlay;
@@ -60,7 +64,26 @@ export class Work {
     this.#answerBytes += RECORD_OVERHEAD_BYTES + names * ESCAPED_CHARACTER_BYTES +
       storedLength(live.value);
     if (this.#answerBytes > this.limits.answerSizeBytesMax) return "txn-too-large";
-    return { revision: live.revision, record: plainRecord(live) };
+    const record = plainRecord(live);
+    if (!isLong(record.value)) return { revision: live.revision, record };
+    const own = { ...record };
+    this.#longRecords.push({ record: own, version: this.overlay.versionOf(live.key) });
+    return { revision: live.revision, record: own };
+  }
+
+  /**
+   * Replaces the marks of long values in the answer with their documents, as far as they fit. Call
+   * it after the last operation, so that a document never makes the transaction fail.
+   */
+  showDocuments(renderer: DocumentRenderer): void {
+    const { valueSizeBytesMax, answerSizeBytesMax } = this.limits;
+    for (const { record, version } of this.#longRecords) {
+      const roomBytes = Math.min(valueSizeBytesMax, answerSizeBytesMax - this.#answerBytes);
+      const document = renderer.render(record.contentType, version, roomBytes);
+      if (document === undefined) continue;
+      record.value = document;
+      this.#answerBytes += document.length;
+    }
   }
 
   /** Live records of [start, end); undefined if ranges touch too many keys. */

@@ -72,6 +72,7 @@ export class ItemList {
   /** The last leaf and the nodes above it, all of this moment, while items are only added there. */
   #tail: { readonly leaf: Leaf; readonly above: readonly Inner[] } | undefined;
   #sizeBytes = 0;
+  #itemBytes = 0;
   readonly #onShared: OnShared | undefined;
   /** Of a fork: the full pages that it has made. */
   #made: Uint8Array[] | undefined;
@@ -84,6 +85,7 @@ export class ItemList {
     if (from === undefined) return;
     this.#size = from.#size;
     this.#sizeBytes = from.#sizeBytes;
+    this.#itemBytes = from.#itemBytes;
   }
 
   /** Since when it writes to its own nodes. */
@@ -105,11 +107,16 @@ export class ItemList {
     }
     this.#made = this.#tail = undefined;
     this.#root = new Leaf(0, NO_BYTES);
-    this.#size = 0;
+    this.#size = this.#itemBytes = 0;
   }
 
   get size(): number {
     return this.#size;
+  }
+
+  /** Bytes of the items themselves. Unlike `sizeBytes`, it is equal on all replicas. */
+  get itemBytes(): number {
+    return this.#itemBytes;
   }
 
   /** Memory of the leaves, shared ones included. */
@@ -212,8 +219,10 @@ export class ItemList {
   }
 
   #giveUpAll(node: Node): void {
-    if (node instanceof Leaf) this.#giveUp(node);
-    else for (const child of node.children) this.#giveUpAll(child);
+    if (node instanceof Leaf) {
+      this.#itemBytes -= node.isWhole ? node.bytes.length : node.liveBytes - 2 * node.count;
+      this.#giveUp(node);
+    } else for (const child of node.children) this.#giveUpAll(child);
   }
 
   /** Tells of what copies have, when the whole list goes. */
@@ -271,6 +280,7 @@ export class ItemList {
   /** Puts the item `from[at, end)` at a place, 0 to `size`; those from there on move up. */
   insert(place: number, from: Uint8Array, at = 0, end: number = from.length): void {
     const isLast = place === this.#size++;
+    this.#itemBytes += end - at;
     const tail = this.#tail;
     if (isLast && tail !== undefined && this.#put(tail.leaf, tail.leaf.count, from, at, end)) {
       for (const { counts } of tail.above) counts[counts.length - 1]++;
@@ -459,6 +469,7 @@ export class ItemList {
       for (let i = place; i < place + count; i++) {
         const { at, end } = point(node, i, item);
         node.liveBytes -= end - at + 2;
+        this.#itemBytes -= end - at;
       }
       bytes.copyWithin(2 * place, 2 * (place + count), 2 * node.count);
       node.count -= count;

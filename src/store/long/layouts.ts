@@ -16,7 +16,6 @@ import type { ContentType, ItemsPosition } from "../types.ts";
 import { NewItem, scoreAt } from "./draft.ts";
 import { type Lists, writeEdit, writeItem } from "./edits.ts";
 import type { ItemList } from "./item_list.ts";
-import { listsSizeBytes } from "./long_values.ts";
 import { type Layout, type Pair, STREAM } from "./stream_layout.ts";
 
 const scratch = new NewItem();
@@ -38,6 +37,7 @@ export function scoreText(score: number): string {
 }
 
 const HASH: Layout = {
+  slackBytes: 0,
   paged: [0],
   hasKeys: true,
   write: ([fields = []], quote) =>
@@ -51,6 +51,7 @@ const HASH: Layout = {
 };
 
 const SET: Layout = {
+  slackBytes: 2,
   paged: [0],
   hasKeys: true,
   write: ([members = []], quote) => `[${members.map(([member]) => quote(member)).join()}]`,
@@ -58,6 +59,7 @@ const SET: Layout = {
 };
 
 const LIST: Layout = {
+  slackBytes: 0,
   paged: [0],
   hasKeys: false,
   write: ([values = []], quote) => `[${values.map(([, value]) => quote(value)).join()}]`,
@@ -65,6 +67,7 @@ const LIST: Layout = {
 };
 
 const SORTED_SET: Layout = {
+  slackBytes: 6,
   paged: [0],
   hasKeys: true,
   write: ([members = []], quote) =>
@@ -153,8 +156,24 @@ export function itemsAfter(
   return { document, next: isFull ? last : undefined };
 }
 
-/** Leaves may be a quarter full. A longer value is not looked at in vain. */
-const MEMORY_RATIO_MAX = 4;
+/** The shortest text of an item: two quotes and a comma. */
+const ITEM_TEXT_BYTES_MIN = 3;
+/** The most by which items may exceed their document: a stream repeats group names in its items. */
+const ITEM_BYTES_RATIO_MAX = 4;
+
+/** Tells in constant time whether the document can fit. All replicas give the same answer. */
+export function mayFitDocument(
+  contentType: ContentType,
+  lists: Lists,
+  sizeBytesMax: number,
+): boolean {
+  const layout = LAYOUTS.get(contentType);
+  if (layout === undefined) return false;
+  const { size = 0, itemBytes = 0 } = lists[0] ?? {};
+  const leastBytes = Math.max(size * ITEM_TEXT_BYTES_MIN, itemBytes - size * layout.slackBytes);
+  const pagedBytes = layout.paged.reduce((sum, number) => sum + (lists[number]?.itemBytes ?? 0), 0);
+  return leastBytes <= sizeBytesMax && pagedBytes <= ITEM_BYTES_RATIO_MAX * sizeBytesMax;
+}
 
 /** All items as one document; undefined if it would be too long, or the type is not known. */
 export function documentOf(
@@ -162,10 +181,10 @@ export function documentOf(
   lists: Lists,
   sizeBytesMax: number,
 ): string | undefined {
-  if (listsSizeBytes(lists) > MEMORY_RATIO_MAX * sizeBytesMax) return undefined;
-  const page = itemsAfter(contentType, lists, undefined, { itemsMax: Infinity, sizeBytesMax });
-  if (page === undefined || page.next !== undefined) return undefined;
-  return page.document.length > sizeBytesMax ? undefined : page.document;
+  if (!mayFitDocument(contentType, lists, sizeBytesMax)) return undefined;
+  const all = { itemsMax: Infinity, sizeBytesMax: Infinity };
+  const { document } = itemsAfter(contentType, lists, undefined, all)!;
+  return document.length > sizeBytesMax ? undefined : document;
 }
 
 // --------------------------------------------------------------------------------------------- writing

@@ -37,7 +37,7 @@ export class LongValues {
 
   clone(): LongValues {
     const copy = new LongValues();
-    const mark = { moment: this.#moment, outlivedBytes: 0 };
+    const mark = { moment: nextMoment(), outlivedBytes: 0 };
     this.#copies.add(mark);
     copy.#origin = { copies: this.#copies, mark };
     copy.#values = this.#values.clone();
@@ -82,15 +82,25 @@ export class LongValues {
   #own(key: Key): LongValue {
     const value = this.#values.get(key);
     assert(value !== undefined, "the lists of a long value are there");
-    if (value.moment === this.#moment) return value;
+    return value.moment >= this.#moment ? value : this.#replace(key, value, this.#moment);
+  }
+
+  /** Replaces the key's lists with copy-on-write copies that own only the nodes of `moment`. */
+  #replace(key: Key, { lists }: LongValue, moment: number): LongValue {
     const own: LongValue = {
-      moment: this.#moment,
-      lists: value.lists.map((list: ItemList | undefined) =>
-        list && new ItemList(this.#moment, list, this.#onShared)
-      ),
+      moment,
+      lists: lists.map((list) => list && new ItemList(moment, list, this.#onShared)),
     };
     this.#values.set(key, own);
     return own;
+  }
+
+  /** Returns the key's lists as they are now. Later edits leave them unchanged. */
+  freeze(key: Key): Lists {
+    const value = this.#values.get(key);
+    assert(value !== undefined, "the lists of a long value are there");
+    this.#replace(key, value, nextMoment());
+    return value.lists;
   }
 
   /** Gives the key a long value without items, in place of one that it may have. */
@@ -103,11 +113,11 @@ export class LongValues {
 
   /** Makes edits that are known to be possible. */
   edit(key: Key, edits: Uint8Array): void {
-    const { lists } = this.#own(key);
+    const { lists, moment } = this.#own(key);
     this.#count(lists, -1);
     makeEdits(
       edits,
-      (number) => lists[number] ??= new ItemList(this.#moment, undefined, this.#onShared),
+      (number) => lists[number] ??= new ItemList(moment, undefined, this.#onShared),
     );
     this.#count(lists, 1);
   }

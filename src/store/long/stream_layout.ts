@@ -22,6 +22,8 @@ export interface Layout {
   readonly paged: readonly number[];
   /** Whether keys are what its items are found by. */
   readonly hasKeys: boolean;
+  /** The most by which an item of list 0 can be longer than its text in a document. */
+  readonly slackBytes: number;
   /** A document of the items given, by list; a list is missing if the page has none of its items. */
   write(pairs: readonly (readonly Pair[] | undefined)[], quote: Quote): string;
   /** The items of a parsed document, by list, in any order. Throws TypeError if it has another form. */
@@ -253,4 +255,4 @@ function read(document: unknown, bytesOf: Quote): Pair[][] {
   return [rows, facts, pending, byConsumer];
 }
 
-export const STREAM: Layout = { paged: [1, 0, 2], hasKeys: true, write, read };
+export const STREAM: Layout = { paged: [1, 0, 2], hasKeys: true, slackBytes: 16, write, read };

@@ -374,6 +374,11 @@ export class Records {
     return true;
   }
 
+  /** Returns the lists of a long value as they are now. Later edits leave them unchanged. */
+  freezeLists(key: Key): Lists {
+    return this.#long.freeze(key);
+  }
+
   /** By key. */
   longValues(): Iterable<readonly [Key, Lists]> {
     return this.#long.all();

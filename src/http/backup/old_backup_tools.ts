@@ -1,0 +1,53 @@
+// Detects a `kv backup` that predates long values, so that it can be told to upgrade.
+//
+// Such a tool treats an `Items` block as damage, hangs up and starts the copy again, for ever. Its
+// requests are identical to those of later tools that read the block but send no
+// `Pontoon-Block-Types` header, so only its behaviour gives it away. When a client starts the same
+// copy twice in a short time, the node sends an empty `Items` block and pauses. If the client hangs
+// up during the pause, its next attempt is rejected, once. Any other client loses only the pause.
+
+import type { PartitionId } from "../../base/ids.ts";
+import type { Clock } from "../../platform/ports.ts";
+import type { Probe } from "./copy_stream.ts";
+
+export const UPGRADE_ADVICE =
+  "This kv is too old to back up large Redis collections: upgrade kv to the cluster's version";
+
+/** How long an attempt is remembered. The tool asks every replica in turn between two attempts. */
+const ATTEMPT_MS_MAX = 60_000;
+/** Attempts that are remembered. Beyond it the oldest is forgotten. */
+const ATTEMPTS_MAX = 4096;
+/** Time for the probe to reach the client, and for its hang-up to come back. */
+const PROBE_PAUSE_MS = 1000;
+
+interface Attempt {
+  readonly beganMs: number;
+  hasFailedProbe: boolean;
+}
+
+export class OldBackupTools {
+  readonly #clock: Clock;
+  /** The last attempt of each client at each partition, oldest first. */
+  readonly #attempts = new Map<string, Attempt>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Records that `client` starts a copy. Returns whether to refuse it, or the probe to send. */
+  begin(client: string, partition: PartitionId): "refuse" | Probe | undefined {
+    const name = `${partition} ${client}`;
+    const beganMs = this.#clock.monotonicMs();
+    const last = this.#attempts.get(name);
+    this.#attempts.delete(name);
+    const isRepeated = last !== undefined && beganMs - last.beganMs < ATTEMPT_MS_MAX;
+    if (isRepeated && last.hasFailedProbe) return "refuse";
+    const attempt: Attempt = { beganMs, hasFailedProbe: false };
+    this.#attempts.set(name, attempt);
+    if (this.#attempts.size > ATTEMPTS_MAX) {
+      this.#attempts.delete(this.#attempts.keys().next().value!);
+    }
+    if (!isRepeated) return undefined;
+    return { pauseMs: PROBE_PAUSE_MS, onHangUp: () => attempt.hasFailedProbe = true };
+  }
+}

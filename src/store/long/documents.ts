@@ -1,0 +1,58 @@
+// Renders long values as JSON documents within a CPU budget, for transactions and watch events.
+
+import { DOCUMENT_ITEM_WORK_BYTES } from "../../base/limits.ts";
+import type { ContentType } from "../types.ts";
+import { type Lists, makeEdits } from "./edits.ts";
+import { ItemList } from "./item_list.ts";
+import { documentOf, mayFitDocument } from "./layouts.ts";
+
+/** One version of a long value: the `base` lists with `edits` applied in order. */
+export interface LongVersion {
+  readonly base: Lists;
+  readonly edits: readonly Uint8Array[];
+}
+
+/**
+ * Counts the work of rendering. The count depends only on the items, never on how they are spread
+ * over leaves, so all replicas stop at the same document.
+ */
+export class DocumentRenderer {
+  #workLeftBytes: number;
+
+  constructor(workBytesMax: number) {
+    this.#workLeftBytes = workBytesMax;
+  }
+
+  /** Whether the budget is used up. The document that exceeds it is still rendered. */
+  get isExhausted(): boolean {
+    return this.#workLeftBytes <= 0;
+  }
+
+  /** Returns the document, or undefined if it exceeds `sizeBytesMax` or the budget is used up. */
+  render(
+    contentType: ContentType,
+    { base, edits }: LongVersion,
+    sizeBytesMax: number,
+  ): string | undefined {
+    if (this.isExhausted) return undefined;
+    const lists = [...base];
+    const forks: ItemList[] = [];
+    const forkOf = (number: number) =>
+      forks[number] ??= lists[number] = (base[number] ?? new ItemList()).fork();
+    for (const edit of edits) {
+      makeEdits(edit, forkOf);
+      this.#workLeftBytes -= edit.length + DOCUMENT_ITEM_WORK_BYTES;
+    }
+    let document: string | undefined;
+    if (mayFitDocument(contentType, lists, sizeBytesMax)) {
+      document = documentOf(contentType, lists, sizeBytesMax);
+      const itemsWorkBytes = lists.reduce(
+        (sum, list) => sum + (list ? list.itemBytes + list.size * DOCUMENT_ITEM_WORK_BYTES : 0),
+        0,
+      );
+      this.#workLeftBytes -= Math.max(itemsWorkBytes, document?.length ?? 0);
+    }
+    for (const fork of forks) fork?.release();
+    return document;
+  }
+}

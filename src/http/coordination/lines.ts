@@ -6,6 +6,7 @@ import type { Revision } from "../../base/ids.ts";
 import { placePrefix } from "../../base/lock_keys.ts";
 import { SCAN_ANSWER_SIZE_BYTES_MAX, SCAN_LIMIT_MAX } from "../../base/limits.ts";
 import { failure } from "../../node/failure.ts";
+import { RequestOutcome } from "../../node/request_outcome.ts";
 import type {
   Failure,
   NodeService,
@@ -64,11 +65,6 @@ export type Turn =
   /** `key` is ahead of it, as `line` was read. */
   | { readonly kind: "behind"; readonly key: Key; readonly line: PageAnswer }
   | { readonly kind: "lost" };
-
-/** A failure after the place was taken. */
-function unknownOf({ detail }: Failure): Failure {
-  return failure("timeout", "unknown", detail);
-}
 
 /** What is done whether the client is still there or not. */
 function withoutClient(standing: Standing): Standing {
@@ -145,24 +141,27 @@ export class Lines {
     let nowMs = this.#clock.monotonicMs();
     const untilMs = (takenMs ?? nowMs) + waitMs;
     let renewedMs = takenMs ?? -Infinity;
+    const outcome = new RequestOutcome();
+    outcome.recordEffect(); // The place in the line exists until it is released.
     for (;;) {
       if (nowMs - renewedMs >= renewalMs) {
         const renewed = await this.renew(withoutClient(standing));
-        if (!renewed.ok) return unknownOf(renewed);
+        if (!renewed.ok) return outcome.report(renewed);
         if (!isDone(renewed)) return { kind: "lost" };
         renewedMs = nowMs;
       }
       const nextMs = Math.min(untilMs, renewedMs + renewalMs);
       const turn = await this.turnOrLeave(standing, nextMs - nowMs);
       if (turn === GONE) return GONE;
-      if ("ok" in turn) return unknownOf(turn);
+      if ("ok" in turn) return outcome.report(turn);
       nowMs = this.#clock.monotonicMs();
       if (turn.kind === "lost") return turn;
       if (turn.kind === "front") {
         return { kind: "held", token, ttlMs: Math.max(1, Math.floor(renewedMs + ttlMs - nowMs)) };
       }
       if (nowMs >= untilMs) {
-        await this.release(withoutClient(standing));
+        const released = await this.release(withoutClient(standing));
+        if (!released.ok) return outcome.report(released);
         return await this.#lockedBy(prefix, options);
       }
     }

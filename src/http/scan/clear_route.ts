@@ -1,9 +1,11 @@
-// DELETE /keys: clears a range of any size, in steps, over all partitions that may hold its keys. Not atomic. Each
-// partition answers at the end; a clearing that has begun goes on without its client, too.
+// Serves DELETE /keys, which clears a range of any size in steps, in every partition that may hold its
+// keys. The operation is not atomic, and a partition that has started continues without the client.
 
+import { failure } from "../../node/failure.ts";
+import { RequestOutcome } from "../../node/request_outcome.ts";
 import type { Failure, WriteAnswer } from "../../node/service.ts";
 import { idempotencyOf } from "../idempotency.ts";
-import { JSON_INIT, refusedWrite } from "../keys/key_answers.ts";
+import { JSON_INIT, refusalOf, refusedWrite } from "../keys/key_answers.ts";
 import { bytesParameter, partitionsOfPrefix, RANGE_PARAMETERS, rangeOf } from "../key_range.ts";
 import type { RouteParts } from "../parts.ts";
 import { failureResponse, RequestError } from "../problem.ts";
@@ -11,7 +13,9 @@ import { RequestHeaders, timeoutMsOf } from "../request_headers.ts";
 import { parseQuery, splitUrl } from "../request_key.ts";
 import { refuseConditions } from "../unmet_headers.ts";
 import { SCAN_PATH } from "./scan_route.ts";
-import { failure } from "../../node/failure.ts";
+
+/** The media type parameter with which a client asks for the log index at which each partition finished. */
+const WANTS_APPLIED = /;\s*applied=true\b/;
 
 /** Answers DELETE /keys. Rejects with RequestError. */
 export async function handleClear(
@@ -47,30 +51,48 @@ export async function handleClear(
     : await Promise.all(partitions.map((partition) =>
       service.clear(partition, range.start, range.end, idempotency, options)
     ));
-  return responseOf(answers);
+  return renderFailure(answers) ??
+    renderCleared(answers as WriteAnswer[], WANTS_APPLIED.test(headers.accept ?? ""));
 }
 
-function responseOf(answers: readonly (WriteAnswer | Failure)[]): Response {
-  const failed = answers.find((answer) => !answer.ok);
-  if (failed !== undefined) {
-    // Where one partition has begun, the request as a whole is not without effect.
-    const hasNone = answers.every((answer) => !answer.ok && answer.outcome === "none");
-    const told = hasNone || failed.outcome === "unknown"
-      ? failed
-      : failure("timeout", "unknown", `some keys are left: ${failed.detail}`);
-    return failureResponse(told, SCAN_PATH, false);
+/** Renders the error for the whole request. Returns undefined if every partition was cleared. */
+function renderFailure(answers: readonly (WriteAnswer | Failure)[]): Response | undefined {
+  const outcome = new RequestOutcome();
+  let failed: WriteAnswer | Failure | undefined;
+  for (const answer of answers) {
+    if (answer.ok && answer.applied.result.kind === "cleared") outcome.recordEffect();
+    else failed ??= answer;
+    if (!answer.ok) outcome.recordFailure(answer);
   }
+  if (failed === undefined) return undefined;
+  if (failed.ok && outcome.isNone) return refusedWrite(failed.applied);
+  const cause = failed.ok
+    ? failure(
+      "unavailable",
+      "none",
+      `in partition ${failed.partition}: ${refusalOf(failed.applied).detail}`,
+    )
+    : failed;
+  return failureResponse(outcome.report(cause), SCAN_PATH, false);
+}
+
+function renderCleared(answers: readonly WriteAnswer[], withApplied: boolean): Response {
   let deletedCount: number | undefined = 0;
-  let replayed = false;
-  for (const answer of answers as readonly WriteAnswer[]) {
-    const { result } = answer.applied;
-    if (result.kind !== "cleared") return refusedWrite(answer.applied);
-    // A count that is not remembered any more is unknown, not 0.
-    if (result.deletedCount === undefined) deletedCount = undefined;
-    else if (deletedCount !== undefined) deletedCount += result.deletedCount;
-    replayed ||= answer.applied.replayed;
+  for (const { applied: { result } } of answers) {
+    const count = result.kind === "cleared" ? result.deletedCount : undefined;
+    // A count that a partition no longer remembers is unknown, not 0.
+    if (count === undefined) deletedCount = undefined;
+    else if (deletedCount !== undefined) deletedCount += count;
   }
-  const response = new Response(JSON.stringify({ cleared: true, deletedCount }), JSON_INIT);
-  if (replayed) response.headers.append("pontoon-replayed", "true");
+  const applied = withApplied
+    ? Object.fromEntries(answers.map(({ partition, applied }) => [partition, applied.appliedIndex]))
+    : undefined;
+  const response = new Response(
+    JSON.stringify({ cleared: true, deletedCount, applied }),
+    JSON_INIT,
+  );
+  if (answers.some(({ applied }) => applied.replayed)) {
+    response.headers.append("pontoon-replayed", "true");
+  }
   return response;
 }

@@ -106,6 +106,10 @@ const clear: RouteDescription = {
             deletedCount: z.int().optional().openapi({
               description: "Absent on a late replay, which does not remember it.",
             }),
+            applied: Applied.optional().openapi({
+              description:
+                "With `Accept: application/json; applied=true`: by partition, a log index at which the keys were gone.",
+            }),
           }).openapi("Cleared"),
         },
       },

@@ -4,7 +4,8 @@
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
 import type { PartitionEntry } from "../../partition/mod.ts";
 import { hears } from "../../replica/followers.ts";
-import { failure, NOT_LEADER, unknownMember, unknownPartition } from "../failure.ts";
+import { failure, NOT_LEADER, unknownMember, unknownPartition, unreadable } from "../failure.ts";
+import { RequestOutcome } from "../request_outcome.ts";
 import { decodePlainAnswer, encodeTransferRequest, readable } from "../forward.ts";
 import type { Failure } from "../service.ts";
 import type { NodeParts } from "../routing/node_parts.ts";
@@ -31,10 +32,11 @@ export class LeaderTransfers {
     const member = topology.findMember(to);
     if (member === undefined) return unknownMember(to);
     const deadlineMs = clock.monotonicMs() + timeoutMs;
+    const outcome = new RequestOutcome();
     let last: Failure = failure("no-leader", "none", `partition ${partition} has no leader`);
     for (;;) {
       const nowMs = clock.monotonicMs();
-      if (nowMs >= deadlineMs) return last;
+      if (nowMs >= deadlineMs) return outcome.report(last);
       const leader = partition === META_PARTITION
         ? leaders.metaLeader()
         : leaders.leaderOf(partition);
@@ -45,7 +47,11 @@ export class LeaderTransfers {
         : await this.#transferAt(leader, partition, member.nodeId, deadlineMs - nowMs);
       if (answer?.ok) return answer;
       if (answer !== undefined) {
-        if (answer.code !== "not-leader") return answer;
+        outcome.recordFailure(answer);
+        // A transfer is idempotent, so it is repeated after a lost response.
+        if (answer.code !== "not-leader" && answer.code !== "timeout") {
+          return outcome.report(answer);
+        }
         last = answer;
       }
       await leaders.nextChange(Math.min(deadlineMs, clock.monotonicMs() + RETRY_PAUSE_MS));
@@ -60,10 +66,9 @@ export class LeaderTransfers {
   ): Promise<{ ok: true } | Failure | undefined> {
     const body = encodeTransferRequest(partition, to);
     const result = await this.#parts.transport.request(leader, body, budgetMs);
-    // Asking twice does no harm: a leadership handed over is handed over.
-    return result.kind === "answered"
-      ? readable(decodePlainAnswer<{ ok: true } | Failure>, result.body)
-      : undefined;
+    if (result.kind === "not-sent") return undefined;
+    if (result.kind === "unknown") return failure("timeout", "unknown", result.reason);
+    return readable(decodePlainAnswer<{ ok: true } | Failure>, result.body) ?? unreadable();
   }
 
   /** Hands over what this node leads; also what another node asks of it. */

@@ -3,6 +3,7 @@
 
 import { CLEAR_BATCH_KEYS } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
+import type { Replica } from "../../replica/replica.ts";
 import type { Applied, Store } from "../../store/mod.ts";
 import { failure } from "../failure.ts";
 import type { Failure } from "../service.ts";
@@ -11,6 +12,7 @@ import type { Proposer } from "./proposer.ts";
 
 interface RangeClearingParts {
   readonly clock: Clock;
+  readonly replica: Pick<Replica<Applied>, "appliedIndex">;
   readonly store: Store;
   readonly time: PartitionTime;
   readonly proposer: Proposer;
@@ -56,11 +58,16 @@ export class RangeClearing {
 
   /** Answers the clients whose clearing or time is over. */
   #answer(nowMs: number): void {
-    const { store, time } = this.#parts;
+    const { replica, store, time } = this.#parts;
     const waiting = this.#waiters;
     this.#waiters = [];
     for (const waiter of waiting) {
-      const { applied, id, deadlineMs, settle } = waiter;
+      const { id, deadlineMs, settle } = waiter;
+      // The keys still existed at the index of the entry that started the clearing.
+      const applied = {
+        ...waiter.applied,
+        appliedIndex: Math.max(waiter.applied.appliedIndex, replica.appliedIndex),
+      };
       const clearing = store.clearing(id);
       if (clearing === undefined) settle({ ...applied, result: { kind: "cleared", id } });
       else if (clearing.forgottenMs !== undefined) {

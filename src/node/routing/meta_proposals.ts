@@ -4,6 +4,7 @@ import { encodeCommand, type MetaCommand, type MetaResult } from "../../partitio
 import type { CallResult } from "../../transport/mod.ts";
 import { failure, unreadable } from "../failure.ts";
 import { decodePlainAnswer, encodeMetaRequest, readable } from "../forward.ts";
+import { RequestOutcome } from "../request_outcome.ts";
 import type { Failure } from "../service.ts";
 import type { NodeParts } from "./node_parts.ts";
 
@@ -27,16 +28,22 @@ export class MetaProposals {
     const { clock, leaders, stopping } = this.#parts;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     const bytes = encodeCommand(command);
-    let last: MetaResult | Failure = failure("no-leader", "none", "the meta group has no leader");
+    const outcome = new RequestOutcome();
+    let last = failure("no-leader", "none", "the meta group has no leader");
     for (let attempt = 0; !stopping.aborted; attempt++) {
       const leftMs = deadlineMs - clock.monotonicMs();
       if (leftMs <= 0) break;
-      last = await this.#attempt(bytes, attempt, leftMs) ?? last;
+      const result = await this.#attempt(bytes, attempt, leftMs) ?? last;
+      if (result.ok) return result;
+      if (!("outcome" in result)) {
+        // The command may have been rejected because an earlier attempt of it was applied.
+        return outcome.isNone ? result : outcome.report(failure("conflict", "none", result.detail));
+      }
       // Meta commands are idempotent or name what they expect, so any of them may be repeated.
-      if (last.ok || !("outcome" in last)) return last;
+      outcome.recordFailure(last = result);
       await leaders.nextChange(Math.min(deadlineMs, clock.monotonicMs() + RETRY_INTERVAL_MS));
     }
-    return last;
+    return outcome.report(last);
   }
 
   /** Undefined if there was no node to ask. */

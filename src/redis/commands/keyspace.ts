@@ -7,6 +7,7 @@ import type { PageAnswer } from "../../node/service.ts";
 import { pageAfter, type PageQuery } from "../../store/mod.ts";
 import type { Key, RecordView } from "../../store/types.ts";
 import { allowsKey } from "../../auth/mod.ts";
+import { RequestOutcome } from "../../node/request_outcome.ts";
 import { clearPartition } from "../clearing.ts";
 import { endOfPrefix } from "../cursors.ts";
 import { type KeyRange, prefixOfDatabase, rangesOfDatabase } from "../databases.ts";
@@ -255,16 +256,14 @@ async function flush(call: Call): Promise<Reply> {
   }
   checkWholeDatabase(call);
   const ranges = words[0] === "flushall" ? [EVERYWHERE] : rangesOf(call);
-  const answers = await Promise.all(
+  const outcome = new RequestOutcome();
+  const failures = await Promise.all(
     door.partitionsFor(client).map((partition) =>
-      clearPartition(door.service, partition, ranges, door.optionsFor(client))
+      clearPartition(door.service, partition, ranges, door.optionsFor(client), outcome)
     ),
   );
-  const failures = answers.filter((answer) => answer !== undefined);
-  if (failures.length === 0) return OK;
-  // What is cleared elsewhere is no clean refusal.
-  const isPartial = failures.length < answers.length;
-  return failureReply(isPartial ? { ...failures[0], outcome: "unknown" } : failures[0]);
+  const failure = failures.find((one) => one !== undefined);
+  return failure === undefined ? OK : failureReply(outcome.report(failure));
 }
 
 const BASE = { group: "generic", flags: ["readonly"], since: "1.0.0" } as const;

@@ -1,0 +1,56 @@
+// Checks that administrative requests stay unknown after an attempt whose response was lost.
+
+import { assertEquals } from "@std/assert";
+import { LeaderTransfers } from "../../src/node/cluster/leader_transfers.ts";
+import { failure } from "../../src/node/failure.ts";
+import { encodePlainAnswer } from "../../src/node/forward.ts";
+import { MetaProposals } from "../../src/node/routing/meta_proposals.ts";
+
+const LOST = { kind: "unknown", reason: "the link broke" };
+const UNSENT = { kind: "not-sent", reason: "no link" };
+
+function answered(answer) {
+  return { kind: "answered", body: encodePlainAnswer(answer) };
+}
+
+/** Creates node parts whose requests to the leader end as `results` say; the last result repeats. */
+function createParts(results) {
+  let nowMs = 0;
+  return {
+    nodeId: "a",
+    clock: { monotonicMs: () => nowMs },
+    stopping: new AbortController().signal,
+    hosting: { meta: () => undefined },
+    topology: { map: { members: [], partitions: [{}, {}] }, findMember: () => ({ nodeId: "c" }) },
+    leaders: {
+      metaLeader: () => "b",
+      leaderOf: () => "b",
+      nextChange: (untilMs) => Promise.resolve(nowMs = untilMs),
+    },
+    transport: {
+      request: () => Promise.resolve(results.length > 1 ? results.shift() : results[0]),
+    },
+  };
+}
+
+Deno.test("a meta command stays unknown after a lost response, unless a retry succeeds", async () => {
+  const propose = (...results) =>
+    new MetaProposals(createParts(results)).propose({ kind: "setReplication", copies: 3 }, 500);
+  const rejection = { ok: false, code: "conflict", detail: "a move is under way" };
+  assertEquals((await propose(UNSENT)).outcome, "none");
+  assertEquals(await propose(answered(rejection)), rejection);
+  assertEquals((await propose(LOST, UNSENT)).outcome, "unknown");
+  assertEquals((await propose(LOST, answered(rejection))).outcome, "unknown");
+  assertEquals((await propose(LOST, answered({ ok: true, epoch: 2 }))).ok, true);
+});
+
+Deno.test("a leadership transfer stays unknown after a lost response, unless a retry succeeds", async () => {
+  const transfer = (...results) => new LeaderTransfers(createParts(results)).transfer(1, "c", 500);
+  assertEquals((await transfer(UNSENT)).outcome, "none");
+  assertEquals((await transfer(LOST, UNSENT)).outcome, "unknown");
+  assertEquals(
+    (await transfer(LOST, answered(failure("conflict", "none", "")))).outcome,
+    "unknown",
+  );
+  assertEquals((await transfer(LOST, answered({ ok: true }))).ok, true);
+});

@@ -1,0 +1,15 @@
+// Checks the outcome that FLUSHDB reports when partitions fail in different ways.
+
+import { assertRejects } from "@std/assert";
+import { failureOf } from "../http/fake_node.ts";
+import { TestDoor } from "./harness.ts";
+
+Deno.test("FLUSHDB is unknown if one partition rejects it and another may have applied it", async () => {
+  await using test = await TestDoor.open();
+  const client = await test.client();
+  for (const key of ["a", "far"]) await client.call("SET", key, "x");
+  const failures = [failureOf("no-leader"), failureOf("timeout", "unknown")];
+  test.node.write = () => Promise.resolve(failures.shift() ?? failureOf("no-leader"));
+  await assertRejects(() => client.call("FLUSHDB"), Error, "UNKNOWN");
+  await assertRejects(() => client.call("FLUSHDB"), Error, "CLUSTERDOWN");
+});

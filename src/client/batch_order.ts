@@ -36,3 +36,27 @@ export function roundsOf(
   });
   return rounds;
 }
+
+/**
+ * Groups the operations into rounds of concurrent calls, and lists for each call the positions of the
+ * operations that it serves. Consecutive reads of one key share a call, because concurrent reads
+ * could return an older value after a newer one.
+ */
+export function planRounds(
+  operations: readonly BatchOperation[],
+  keys: readonly string[],
+): number[][][] {
+  const rounds: number[][][] = [];
+  const openReads = new Map<string, number[]>();
+  roundsOf(operations, keys).forEach((round, place) => {
+    const key = keys[place];
+    const isRead = operations[place].op === "get";
+    const shared = isRead ? openReads.get(key) : undefined;
+    if (shared !== undefined) return void shared.push(place);
+    const call = [place];
+    (rounds[round] ??= []).push(call);
+    if (isRead) openReads.set(key, call);
+    else openReads.delete(key);
+  });
+  return rounds;
+}

@@ -13,6 +13,12 @@ export interface ClearResult {
   readonly deletedCount: number | undefined;
 }
 
+interface ClearDocument {
+  readonly deletedCount?: number;
+  /** By partition, a log index at which the keys were gone. Older nodes omit it. */
+  readonly applied?: Readonly<Record<string, number>>;
+}
+
 /** See {@linkcode Kv.clear}. */
 export async function clearRange(
   caller: Caller,
@@ -27,10 +33,11 @@ export async function clearRange(
     method: "DELETE",
     route: "/keys",
     target: withQuery("/keys", bounds),
-    headers: { "idempotency-key": randomId() },
+    headers: { "accept": "application/json; applied=true", "idempotency-key": randomId() },
     partition: undefined,
     kind: "keyed",
   }, { signal, timeoutMs });
-  const { deletedCount } = answer.document as { deletedCount?: number };
+  const { deletedCount, applied = {} } = answer.document as ClearDocument;
+  caller.noteAllApplied(applied);
   return { deletedCount };
 }

@@ -56,8 +56,8 @@ export const CALL_MUTANTS: readonly Mutant[] = [
     seenIn: "a write that was done and is called undone",
     recipe: calls("connection"),
     file: "src/client/calls/caller.ts",
-    target: "if (isWrite(request) && !isUnsent) call.unknown = true;",
-    replacement: "if (isWrite(request) && !isUnsent) call.unknown = false;",
+    target: "if (isWrite(request) && !isUnsent) call.outcome.recordEffect();",
+    replacement: "",
   },
   {
     name: "answers-by-their-order",

@@ -1,5 +1,6 @@
 // What a call is: the request, which is fixed, and how far it has come. Types, and what can be told from them.
 
+import type { CallOutcome } from "../call_outcome.ts";
 import { base64OfBytes } from "../forms/base64.ts";
 import type { PontoonError } from "../error.ts";
 import type { Place } from "./limiter.ts";
@@ -58,8 +59,8 @@ export interface Call {
   attempts: number;
   /** How long it waits before the next one, at least; -1: not at all. */
   waitMs: number;
-  /** Some attempt may have had an effect. */
-  unknown: boolean;
+  /** The outcome of all attempts so far. */
+  readonly outcome: CallOutcome;
   hops: number;
   faults: number;
   timeouts: number;

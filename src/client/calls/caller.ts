@@ -3,6 +3,7 @@
 // call says of its outcome covers all of its attempts (RULES 14).
 
 import { refuseMisnamed } from "../arguments.ts";
+import { CallOutcome } from "../call_outcome.ts";
 import { type Call, type CallRequest, isWrite, mayTravel } from "./call.ts";
 import { PontoonError } from "../error.ts";
 import { checkedTimeoutMs, closedError, failed, givenUp, isTooLate } from "./failures.ts";
@@ -99,12 +100,29 @@ export class Caller {
     return this.#closed ? Promise.reject(closedError()) : this.#run(make, options, read);
   }
 
-  /** Many calls at once, in no order. Each has an answer or a failure of its own. */
-  async callEach(
+  /** Sends many calls concurrently. Each has a response or a failure of its own. */
+  callEach(
     requests: readonly CallRequest[],
     options: CallOptions = NO_OPTIONS,
   ): Promise<(Answer | PontoonError)[]> {
+    return this.runRounds((callEach) => callEach(requests, options));
+  }
+
+  /** Runs several rounds of calls as one operation: `close` waits for all of them and rejects none. */
+  async runRounds<T>(rounds: (callEach: Caller["callEach"]) => Promise<T>): Promise<T> {
     if (this.#closed) throw closedError();
+    this.#underWay++;
+    try {
+      return await rounds((requests, options = NO_OPTIONS) => this.#runEach(requests, options));
+    } finally {
+      this.#ended();
+    }
+  }
+
+  async #runEach(
+    requests: readonly CallRequest[],
+    options: CallOptions,
+  ): Promise<(Answer | PontoonError)[]> {
     const deadlineMs = this.deadlineOf(options);
     const { signal } = options;
     const results: (Answer | PontoonError)[] = [];
@@ -123,13 +141,8 @@ export class Caller {
         }
       }
     };
-    this.#underWay++;
-    try {
-      await Promise.all(Array.from({ length: Math.min(EACH_MAX, requests.length) }, work));
-      return results;
-    } finally {
-      this.#ended();
-    }
+    await Promise.all(Array.from({ length: Math.min(EACH_MAX, requests.length) }, work));
+    return results;
   }
 
   async #run<T>(
@@ -155,8 +168,9 @@ export class Caller {
         await this.#pause(call);
       }
     } catch (cause) {
-      if (cause instanceof PontoonError) call.error = cause;
-      throw cause;
+      const error = call.outcome.report(cause);
+      if (error instanceof PontoonError) call.error = error;
+      throw error;
     } finally {
       this.#end(call);
     }
@@ -187,7 +201,7 @@ export class Caller {
       ticket: undefined,
       attempts: 0,
       waitMs: 0,
-      unknown: false,
+      outcome: new CallOutcome(),
       hops: 0,
       faults: 0,
       timeouts: 0,
@@ -299,7 +313,7 @@ export class Caller {
   #noAnswer(call: Call, { node, hedged }: Target, cause: unknown): void {
     const { request, signal } = call;
     const isUnsent = wasNeverSent(cause);
-    if (isWrite(request) && !isUnsent) call.unknown = true;
+    if (isWrite(request) && !isUnsent) call.outcome.recordEffect();
     if (signal?.aborted) throw givenUp(call);
     const message = `${node.url} gave no answer: ${reasonOf(cause)}`;
     call.lastError = new Error(message, { cause });
@@ -328,7 +342,7 @@ export class Caller {
     const { error } = verdict;
     call.lastError = error;
     if (error.outcome === "unknown") {
-      call.unknown = true;
+      call.outcome.recordEffect();
       if (call.request.kind === "once") throw error;
     }
     switch (verdict.kind) {
@@ -384,6 +398,13 @@ export class Caller {
   /** The log index up to which this client has seen the partition; 0 for none. */
   appliedAt(partition: number): number {
     return this.#applied.get(partition) ?? 0;
+  }
+
+  /** Calls `noteApplied` for each partition in the `applied` member of a response. */
+  noteAllApplied(applied: Readonly<Record<string, number>>): void {
+    for (const [partition, index] of Object.entries(applied)) {
+      this.noteApplied(Number(partition), index);
+    }
   }
 
   /** The caller has seen `partition` at this index: no later stale `get` shows less. */

@@ -18,10 +18,10 @@ export function checkedTimeoutMs(timeoutMs: number): number {
  * Whether no further attempt should begin. One that has no time left for the node's verdict would turn a refusal, by
  * which nothing was done, into an unknown outcome.
  */
-export function isTooLate({ startedMs, deadlineMs, nowMs, lastError, unknown }: Call): boolean {
+export function isTooLate({ startedMs, deadlineMs, nowMs, lastError, outcome }: Call): boolean {
   const leftMs = deadlineMs - nowMs;
   const wasRefused = lastError instanceof PontoonError && lastError.code !== "not-leader";
-  if (unknown || !wasRefused) return leftMs < 1;
+  if (outcome.value === "unknown" || !wasRefused) return leftMs < 1;
   return leftMs < Math.min(2 * GRACE_MS, (deadlineMs - startedMs) / 4);
 }
 
@@ -29,7 +29,7 @@ export function isTooLate({ startedMs, deadlineMs, nowMs, lastError, unknown }: 
 export function failed(call: Call, code: string, message: string, cause?: unknown): PontoonError {
   return new PontoonError(message, {
     code,
-    outcome: call.unknown ? "unknown" : "none",
+    outcome: call.outcome.value,
     retryable: true,
     cause: cause ?? call.lastError,
   });

@@ -1,9 +1,11 @@
-// Which failures prove that a request never left: no connection came about. After those a write has had no
-// effect, and another node may be asked. Whatever can't be told counts as sent.
+// Decides which failures prove that a request was never sent, so that a write had no effect. Any
+// failure that does not prove it counts as sent.
 
 const UNREACHED_CALLS: ReadonlySet<unknown> = new Set(["connect", "getaddrinfo"]);
-/** Deno, and what either runtime says of a port to which it refuses to connect. */
-const UNREACHED_WORDS = /client error \(Connect\)|bad port|port \d+ are blocked/;
+/** The messages of Node and Deno for a port to which they refuse to connect. */
+const UNREACHED_WORDS = /bad port|port \d+ are blocked/;
+/** Deno's message for a failed connection, which may be that of a resend; see `withoutResends`. */
+const DENO_CONNECT_FAILED = /client error \(Connect\)/;
 
 /** It was given up before it left this program. */
 export class NeverSent extends Error {
@@ -23,6 +25,27 @@ export function wasNeverSent(error: unknown): boolean {
   const { syscall, code } = error as { syscall?: unknown; code?: unknown };
   return UNREACHED_CALLS.has(syscall) || code === "UND_ERR_CONNECT_TIMEOUT" ||
     UNREACHED_WORDS.test(error.message) || wasNeverSent(error.cause);
+}
+
+/**
+ * Wraps the runtime's `fetch` so that it sends a write at most once.
+ *
+ * When a kept-alive connection breaks, Deno silently resends the request and reports only the result
+ * of the resend: a refused connection or a rejection would hide that the first copy was applied.
+ * Deno streams a Blob body and cannot resend it, so a failed connection then proves that nothing was sent.
+ */
+export function withoutResends(fetcher: typeof fetch): typeof fetch {
+  if (!("Deno" in globalThis)) return fetcher;
+  return (input, init) => {
+    if ((init?.method ?? "GET") === "GET") return fetcher(input, init);
+    // The SDK's bodies are strings or bytes.
+    const body = new Blob([(init?.body ?? "") as string | Uint8Array<ArrayBuffer>]);
+    return fetcher(input, { ...init, body }).catch((error) => {
+      throw DENO_CONNECT_FAILED.test(reasonOf(error)) || DENO_CONNECT_FAILED.test(error?.message)
+        ? new NeverSent(error)
+        : error;
+    });
+  };
 }
 
 /** Why there was no answer, in the words of the innermost cause: `fetch failed` says nothing. */

@@ -71,7 +71,9 @@ export function errorOf(answer: Answer, write: boolean): PontoonError {
   const detail = typeof problem.detail === "string" ? problem.detail : answer.text.slice(0, 200);
   // What no node of Pontoon said proves nothing about a write.
   const silent = code === "unexpected-answer" || code === "idempotency-stale";
-  const unknown = write && (silent || problem.outcome === "unknown");
+  // A session sequence is never reused, so the request that the node remembers may be this write.
+  const isRemembered = code === "idempotency-key-reused";
+  const unknown = write && (silent || isRemembered || problem.outcome === "unknown");
   return new PontoonError(`${code} (${status}): ${detail}`, {
     code,
     outcome: unknown ? "unknown" : "none",

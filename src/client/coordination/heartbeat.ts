@@ -36,6 +36,7 @@ export class Heartbeat {
   #stopRenewing = () => {};
   #stopExpiring = () => {};
   #left: Promise<void> | undefined;
+  #hasEnded = false;
 
   /** `sentMs`: when the first attempt at `kept` was sent, on the clock of performance.now(). */
   constructor(what: string, kept: Kept, ttlMs: number, sentMs: number) {
@@ -106,6 +107,11 @@ export class Heartbeat {
     this.#stopExpiring();
   }
 
+  /** Whether the cluster has confirmed the end that `leave` asked for. */
+  get hasEnded(): boolean {
+    return this.#hasEnded;
+  }
+
   /** Gives it up. Never rejects: it expires by itself. */
   leave(): Promise<void> {
     return this.#left ??= this.#leave();
@@ -115,6 +121,7 @@ export class Heartbeat {
     this.#stop();
     try {
       await this.#kept.end({ timeoutMs: this.#timeoutMs });
+      this.#hasEnded = true;
     } catch {
       // It expires.
     }

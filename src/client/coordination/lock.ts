@@ -1,6 +1,7 @@
 // Locks and elections: the one in front of a waiting line holds the lock, or leads. Only the token protects a resource:
 // a holder that was paused may not know yet that it holds nothing any more.
 
+import { CallOutcome } from "../call_outcome.ts";
 import type { Caller } from "../calls/caller.ts";
 import { TIMEOUT_MS_MAX } from "../calls/failures.ts";
 import type { Kv } from "../client.ts";
@@ -53,13 +54,19 @@ export class Lease extends Renewable {
 }
 
 /** Others have it. Tells so by its `code`, as a PontoonError would; its type is that of a wait that was too long. */
-function takenError(kind: string, name: string): DOMException {
+function takenError(kind: string, name: string, outcome: CallOutcome): DOMException {
   const error = new DOMException(`The ${kind} "${name}" is held by another one`, "TimeoutError");
   return Object.defineProperties(error, {
     code: { value: "locked" },
-    outcome: { value: "none" },
+    outcome: { get: () => outcome.value },
     retryable: { value: true },
   });
+}
+
+/** Leaves the line after a failure. A place that could not be removed may still become the holder. */
+async function leaveLine({ heartbeat }: LinePlace, outcome: CallOutcome): Promise<void> {
+  await heartbeat.leave();
+  if (!heartbeat.hasEnded) outcome.recordEffect();
 }
 
 /** Waits for its turn in the line, for days if it may, and leaves it if that can't be had. See {@linkcode Kv.lock}. */
@@ -73,7 +80,8 @@ export async function front(
 ): Promise<Lease> {
   const { signal, timeoutMs = Infinity } = options;
   const patience = new AbortController();
-  const isOver = () => patience.abort(takenError(kind, name));
+  const outcome = new CallOutcome();
+  const isOver = () => patience.abort(takenError(kind, name, outcome));
   const stopTimer = setLongTimer(isOver, timeoutMs);
   const limit = signal === undefined ? patience.signal : AbortSignal.any([signal, patience.signal]);
   const prefix = linePrefix(kind, name);
@@ -86,8 +94,8 @@ export async function front(
       try {
         if (await toFront(place, ask, limit)) return new Lease(name, place);
       } catch (error) {
-        await place.heartbeat.leave();
-        throw error;
+        await leaveLine(place, outcome);
+        throw outcome.report(error);
       }
     }
   } finally {
@@ -103,13 +111,15 @@ export async function tryLock(
 ): Promise<Lease | undefined> {
   const place = await takePlace(kv, linePrefix("lock", name), null, options);
   const { signal, timeoutMs } = options;
-  let isHeld = false;
   try {
-    isHeld = await isFront(place, { signal, timeoutMs });
-  } finally {
-    if (!isHeld) await place.heartbeat.leave();
+    if (await isFront(place, { signal, timeoutMs })) return new Lease(name, place);
+  } catch (error) {
+    const outcome = new CallOutcome();
+    await leaveLine(place, outcome);
+    throw outcome.report(error);
   }
-  return isHeld ? new Lease(name, place) : undefined;
+  await place.heartbeat.leave();
+  return undefined;
 }
 
 /** Who leads. */

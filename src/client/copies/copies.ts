@@ -53,11 +53,11 @@ export class Copies {
     return entryOf(answer);
   }
 
-  /** The list, if a copy holds all of it; else what `ask` gives. */
+  /** Serves a list from a copy if possible, and otherwise from `ask`, which is told whether a copy overlaps the list. */
   list<T>(
     selector: ListSelector,
     options: ListOptions,
-    ask: (selector: ListSelector, options: ListOptions) => KvList<T>,
+    ask: (selector: ListSelector, options: ListOptions, isCopied: boolean) => KvList<T>,
   ): KvList<T> {
     const { cursor, ...fresh } = options;
     const isOwn = cursor?.startsWith(CURSOR_MARK) === true;
@@ -69,7 +69,7 @@ export class Copies {
         if (page !== undefined) return new MemoryList(page);
       }
     }
-    return ask(own, rest);
+    return ask(own, rest, [...this.all].some((copy) => copy.overlaps(own)));
   }
 }
 

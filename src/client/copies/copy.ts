@@ -131,6 +131,12 @@ export class MemoryCopy implements KvCopy {
     return entryAt<T>(held, this.#parts.ages, options, key);
   }
 
+  /** Returns whether a list with this selector's prefix may include keys of this copy. */
+  overlaps({ prefix = "" }: ListSelector): boolean {
+    const wanted = latin1OfBound(prefix);
+    return wanted.startsWith(this.#prefix) || this.#prefix.startsWith(wanted);
+  }
+
   /** All entries of a range, in order; undefined if the cluster has to be asked. */
   list<T>(selector: ListSelector, options: ListOptions): MemoryPage<T> | undefined {
     const { prefix = "", start = "", end } = selector;

@@ -31,7 +31,7 @@ import { COMMAND_TABLE } from "./commands/table.ts";
 import { ClientConnection } from "./connection.ts";
 import { Cursors } from "./cursors.ts";
 import { Directory } from "./directory.ts";
-import type { Draft } from "./execution/drafts.ts";
+import type { Draft, Errand } from "./execution/drafts.ts";
 import { Encodings } from "./encodings.ts";
 import { carryOutErrand, type Errands, send } from "./execution/errands.ts";
 import { failureReply } from "./errors.ts";
@@ -123,22 +123,21 @@ export class Door {
     this.#keyspace = new Keyspace({ ...shared, forward: "forward" });
     this.#strictKeyspace = new Keyspace({ ...shared, forward: "never" });
     const spread = new SpreadKeyspace({ ...shared, forward: "forward" });
+    const { errands } = options;
+    errands.listen((request) => carryOutErrand(this, request));
     const rest = {
       clock,
       kept: this.kept,
       valueSizeBytesMax: service.valueSizeBytesMax,
       documentSizeBytesMax: () => this.encodings.documentSizeBytesMax,
     };
-    this.#newSpread = () => new ReadsThenWrites({ ...rest, keyspace: spread });
-    const elsewhere = (draft: Draft) => this.#newSpread().submit(SEVERAL, draft);
-    const { errands } = options;
-    errands.listen((request) => carryOutErrand(this, request));
-    this.#revisions = new ReadsThenWrites({
+    const forwarding = {
       ...rest,
-      keyspace: this.#keyspace,
-      elsewhere,
-      send: (partition, errand) => send(errands, partition, errand, timeoutMs),
-    });
+      send: (partition: PartitionId, errand: Errand) => send(errands, partition, errand, timeoutMs),
+    };
+    this.#newSpread = () => new ReadsThenWrites({ ...forwarding, keyspace: spread });
+    const elsewhere = (draft: Draft) => this.#newSpread().submit(SEVERAL, draft);
+    this.#revisions = new ReadsThenWrites({ ...forwarding, keyspace: this.#keyspace, elsewhere });
     this.#strictRevisions = new ReadsThenWrites({ ...rest, keyspace: this.#strictKeyspace });
   }
 

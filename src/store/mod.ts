@@ -43,6 +43,7 @@ export { listsChangeIn } from "./long/change.ts";
 export { LongDraft, NewItem, scoreAt } from "./long/draft.ts";
 export { type Lists, listsMadeBy, piecesOf } from "./long/edits.ts";
 export { DocumentRenderer } from "./long/documents.ts";
+export { plainRecord } from "./records/record_page.ts";
 export { LongValues } from "./long/long_values.ts";
 export type { ItemList } from "./long/item_list.ts";
 export { compareBytes, Item } from "./long/leaf.ts";

@@ -149,3 +149,45 @@ Deno.test("a pipeline runs every command after long reads and a cross-partition 
     [1, 2, 3].flatMap((i) => ["long", "long", 1, i, i, i]),
   );
 });
+
+const PLACES = [
+  ["one partition", ["k"], true],
+  ["one partition without a replica", ["k"], false],
+  ["two partitions", ["k", "far"], true],
+] as const;
+
+for (const [place, prefixes, isLeader] of PLACES) {
+  Deno.test(`a request may change 4,000 keys and read 20,000 in ${place}`, async () => {
+    await using test = await TestDoor.open({ requestTimeoutMs: 60_000 });
+    test.node.isLeader = isLeader;
+    const client = await test.client();
+    const keys = (count: number) =>
+      Array.from({ length: count }, (_, i) => `${prefixes[i % prefixes.length]}${i}`);
+    const execute = async (requests: (string | number)[][]) =>
+      shown((await client.pipeline([["MULTI"], ...requests, ["EXEC"]])).at(-1));
+    assertEquals(await execute(keys(4000).map((key) => ["SET", key, 1])), Array(4000).fill("OK"));
+    assertEquals(await execute([["EXISTS", ...keys(20_000)], ["DEL", "k0"]]), [4000, 1]);
+    const refusal =
+      "ERR a command or transaction may look at 20000 keys and change 4000; nothing was done";
+    assertEquals(await execute(keys(4001).map((key) => ["SET", key, 2])), refusal);
+    assertEquals(await execute([["EXISTS", ...keys(20_001)], ["DEL", "k2"]]), refusal);
+    // As BullMQ does, the script finds its keys in a collection.
+    await client.call("RPUSH", "index", ...keys(1100));
+    const removeAll = `local count = 0
+      for _, key in ipairs(redis.call('LRANGE', KEYS[1], 0, -1)) do
+        count = count + redis.call('DEL', key)
+      end
+      return count`;
+    assertEquals(await client.call("EVAL", removeAll, 1, "index"), 1099);
+  });
+}
+
+Deno.test("RENAME across partitions rejects a collection that does not fit one transaction", async () => {
+  await using test = await TestDoor.open();
+  const client = await test.client();
+  for (let i = 0; i < 9; i++) await client.call("RPUSH", "l", "x".repeat(1_000_000));
+  const [refusal, length] = await client.pipeline([["RENAME", "l", "far"], ["LLEN", "l"]]);
+  assert(String(shown(refusal)).startsWith("ERR Cannot copy a collection of more than"));
+  assertEquals(length, 9);
+  assertEquals(await client.call("RENAME", "l", "near"), "OK");
+});

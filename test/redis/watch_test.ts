@@ -75,3 +75,36 @@ Deno.test("after a WATCH that was refused EXEC does nothing", async () => {
   assertEquals(await client.call("GET", "a"), null);
   assertEquals(await execute(client, BODIES.writes), true);
 });
+
+for (const key of ["mine", "far"]) {
+  Deno.test(`EXEC is not retried once a watched missing key was touched: writes ${key}`, async () => {
+    await using test = await TestDoor.open();
+    const [client, other] = [await test.client(), await test.client()];
+    await client.call("WATCH", "lock");
+    const method = key === "far" ? "transact" : "write";
+    const commit = test.node[method].bind(test.node);
+    let attempts = 0;
+    test.node[method] = async (command, ...rest) => {
+      const isAttempt = command.compares?.length > 0 && command.then.length > 0;
+      if (isAttempt && attempts++ === 0) {
+        await other.pipeline([["SET", "lock", 1], ["DEL", "lock"]]);
+      }
+      return await commit(command, ...rest);
+    };
+    assertEquals(await execute(client, [["SET", key, 1]]), false);
+    assertEquals(attempts, 1);
+  });
+}
+
+Deno.test("EXEC is retried if only a key that is not watched has changed", async () => {
+  await using test = await TestDoor.open();
+  const [client, other] = [await test.client(), await test.client()];
+  await client.call("WATCH", "lock");
+  const { write } = test.node;
+  test.node.write = async function (...call) {
+    test.node.write = write;
+    await other.call("SET", "mine", 5);
+    return await write.apply(test.node, call);
+  };
+  assertEquals((await client.pipeline([["MULTI"], ["INCR", "mine"], ["EXEC"]])).at(-1), [6]);
+});

@@ -2,6 +2,7 @@
 // says which operations it needs, and makes a reply of their results.
 
 import type {
+  Expiry,
   Key,
   PartitionTimeMs,
   RecordView,
@@ -74,13 +75,19 @@ export interface Work {
   readonly takesFailures?: boolean;
 }
 
+/** A record that a command decides from. */
+export interface SourceRecord extends RecordView {
+  /** The expiry for a copy. It is relative if the same transaction has set a time to live. */
+  readonly expiry: Expiry;
+}
+
 /** What is decided from what keys hold: they are read first, and nothing is done if they have changed meanwhile. */
 export interface ReadThenWrite {
   /** Of one partition. */
   readonly keys: readonly Key[];
   /** `held` is what the keys hold, in their order, `listsOf` the items of a long value. May run several times, and throw a {@linkcode CommandError}. */
   decide(
-    held: readonly (RecordView | undefined)[],
+    held: readonly (SourceRecord | undefined)[],
     timeMs: PartitionTimeMs,
     listsOf: (key: Key) => Lists,
   ): Work;

@@ -1,15 +1,21 @@
 // What can be done with a key whatever it holds.
 
-import { concatBytes } from "../../base/bytes.ts";
-import { TXN_SIZE_BYTES_MAX } from "../../base/limits.ts";
-import { isLong, type Lists, piecesOf } from "../../store/mod.ts";
-import type { Key, RecordView, TxnOperation } from "../../store/types.ts";
+import { isLong } from "../../store/mod.ts";
+import type { Key, TxnOperation } from "../../store/types.ts";
 import { prefixOfDatabase } from "../databases.ts";
 import { syntaxError } from "../errors.ts";
+import { copyLongValue } from "../execution/long_values.ts";
 import { OK, Status } from "../protocol/reply.ts";
 import { commandValueOf, typeOf } from "../values.ts";
 import { integerOf } from "./arguments.ts";
-import { type Call, type Command, CommandError, type ReadThenWrite, type Work } from "./command.ts";
+import {
+  type Call,
+  type Command,
+  CommandError,
+  type ReadThenWrite,
+  type SourceRecord,
+  type Work,
+} from "./command.ts";
 import { databaseOf } from "./connection.ts";
 import { readMany, readOne } from "./reading.ts";
 
@@ -35,35 +41,9 @@ function count({ words }: Call): Work {
 }
 
 /** Puts what a key holds under another, with its time to live. */
-function putAgain(key: Key, record: RecordView): TxnOperation {
-  const { value, contentType, expiresAtMs } = record;
-  return {
-    kind: "put",
-    key,
-    value: commandValueOf(value),
-    contentType,
-    ...(expiresAtMs === undefined ? {} : { expiry: { kind: "at", timeMs: expiresAtMs } }),
-  };
-}
-
-function copyOfLong(
-  key: Key,
-  { contentType, expiresAtMs }: RecordView,
-  lists: Lists,
-): TxnOperation {
-  const pieces: Uint8Array[] = [];
-  let sizeBytes = 0;
-  for (const piece of piecesOf(lists)) {
-    sizeBytes += piece.length;
-    if (sizeBytes > TXN_SIZE_BYTES_MAX) {
-      throw new CommandError("ERR the value is too long to be copied in one step");
-    }
-    pieces.push(piece);
-  }
-  const expiry = expiresAtMs === undefined
-    ? { kind: "none" } as const
-    : { kind: "at", timeMs: expiresAtMs } as const;
-  return { kind: "edit", key, contentType, isNew: true, edits: concatBytes(pieces), expiry };
+function putAgain(key: Key, { value, contentType, expiry }: SourceRecord): TxnOperation {
+  const put = { kind: "put", key, value: commandValueOf(value), contentType } as const;
+  return expiry.kind === "none" ? put : { ...put, expiry };
 }
 
 /** RENAME, and RENAMENX, which leaves a key that exists. */
@@ -115,7 +95,7 @@ function copy({ words, client }: Call, database: number): ReadThenWrite {
         return { operations: [], reply: () => 0 };
       }
       const operation = isLong(source.value)
-        ? copyOfLong(to, source, listsOf(from))
+        ? copyLongValue(to, source, listsOf(from))
         : putAgain(to, source);
       return { operations: [operation], reply: () => 1 };
     },

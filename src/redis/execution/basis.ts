@@ -39,6 +39,7 @@ export class Basis {
   readonly #demands: TxnCompare[] = [];
   #sizeBytes = 0;
   #isAhead = false;
+  #withoutItems: RecordView | undefined;
 
   /** `guesses`: a try goes on without the records that it lacks, to learn of as many as it can. */
   constructor(
@@ -66,7 +67,19 @@ export class Basis {
   }
 
   lists(key: Key): Lists | undefined {
-    return this.#source.lists?.(key);
+    const lists = this.#source.lists?.(key);
+    if (lists === undefined) this.#withoutItems ??= this.#seen.get(key);
+    return lists;
+  }
+
+  /** The first long value whose items were needed and are not on this node. */
+  get withoutItems(): RecordView | undefined {
+    return this.#withoutItems;
+  }
+
+  /** The comparisons that must hold besides the revisions. No retry can make them true. */
+  get demands(): readonly TxnCompare[] {
+    return this.#demands;
   }
 
   /** Of the values that were looked at. */

@@ -22,8 +22,6 @@ export interface Errand {
 export interface Draft {
   /** The keys that it is known to depend on; it may ask for others. */
   readonly keys: readonly Key[];
-  /** The reply if others are faster each time; without it there is an error. */
-  readonly overtaken?: Reply;
   /** For when it needs items of a long value that this node hasn't. */
   readonly errand?: Errand;
   /** May run several times, on other records each time. */

@@ -14,6 +14,7 @@ import {
   type LongDraft,
   Overlay,
   plainLength,
+  plainRecord,
   runExtendedTxn,
   storedLength,
   txnLimits,
@@ -36,10 +37,12 @@ import {
   CommandError,
   type Edit,
   type ReadThenWrite,
+  type SourceRecord,
   type Work,
 } from "../commands/command.ts";
 import { TOO_LONG_HERE, WRONG_TYPE } from "../errors.ts";
 import { hasEffect, sizeBytesOf } from "./answers.ts";
+import { copyLongValue } from "./long_values.ts";
 import { NetChanges } from "./net_changes.ts";
 import { DeferredString, ErrorReply, type Reply } from "../protocol/reply.ts";
 import { replying, replyOf } from "../replies.ts";
@@ -103,6 +106,8 @@ export interface DryRunLimits {
   readonly documentSizeBytesMax: number;
   /** Absent: all are read from their documents. */
   readonly kept?: KeptStructures;
+  /** Whether the result is committed by two-phase commit, which cannot `move` a long value. */
+  readonly spansPartitions?: boolean;
 }
 
 /** Later than that of any record. */
@@ -115,6 +120,7 @@ export class DryRun implements Structures {
   readonly #limits: TxnLimits;
   readonly #documentSizeBytesMax: number;
   readonly #kept: KeptStructures | undefined;
+  readonly #spansPartitions: boolean;
   readonly #changes: NetChanges;
   readonly #after: (() => void)[] = [];
   readonly #drafts: LongDraft[] = [];
@@ -122,7 +128,9 @@ export class DryRun implements Structures {
   /** *Invariant:* a changed one is newer than what the overlay has of its key. */
   readonly #opened = new Map<Key, Opened>();
 
-  constructor(basis: Basis, { valueSizeBytesMax, documentSizeBytesMax, kept }: DryRunLimits) {
+  constructor(basis: Basis, limits: DryRunLimits) {
+    const { valueSizeBytesMax, documentSizeBytesMax, kept, spansPartitions = false } = limits;
+    this.#spansPartitions = spansPartitions;
     this.#basis = basis;
     this.#kept = kept;
     this.timeMs = basis.timeMs;
@@ -195,9 +203,27 @@ export class DryRun implements Structures {
 
   revise({ keys, decide }: ReadThenWrite): Reply {
     return replying(() => {
-      const held = keys.map((key) => this.get(key));
-      return this.run(decide(held, this.timeMs, (key) => this.#itemsOf(key)));
+      const held = keys.map((key) => this.#sourceOf(key));
+      const work = decide(held, this.timeMs, (key) => this.#itemsOf(key));
+      if (!this.#spansPartitions) return this.run(work);
+      return this.run({
+        ...work,
+        operations: work.operations.flatMap((one) => this.#spanning(one)),
+      });
     });
+  }
+
+  #sourceOf(key: Key): SourceRecord | undefined {
+    const record = this.get(key);
+    return record && { ...plainRecord(record), expiry: this.#changes.expiryOf(record) };
+  }
+
+  /** Turns a move into a copy and a delete. Throws CommandError if the value is too large. */
+  #spanning(operation: TxnOperation): TxnOperation[] {
+    if (operation.kind !== "move") return [operation];
+    const { key, from } = operation;
+    const copy = copyLongValue(key, this.#sourceOf(from)!, this.#itemsOf(from));
+    return [copy, { kind: "delete", key: from }];
   }
 
   edit({ run }: Edit): Reply {
@@ -387,9 +413,15 @@ export class DryRun implements Structures {
     }
   }
 
-  /** What the keys hold that were changed. */
-  written(): ReadonlyMap<Key, RecordView | undefined> {
-    return new Map(Array.from(this.#changes.keys(), (key) => [key, this.#overlay.get(key)]));
+  /** Returns the records of the changed keys, given the partition time of the commit. */
+  written(timeMs: PartitionTimeMs): ReadonlyMap<Key, RecordView | undefined> {
+    return new Map(Array.from(this.#changes.keys(), (key) => {
+      const record = this.#overlay.get(key);
+      const expiry = record && this.#changes.expiryOf(record);
+      if (expiry?.kind !== "after") return [key, record];
+      const expiresAtMs = Math.min(timeMs + expiry.ttlMs, Number.MAX_SAFE_INTEGER);
+      return [key, { ...record!, expiresAtMs }];
+    }));
   }
 
   /**

@@ -18,7 +18,15 @@ import { spelledOut } from "../commands/scripting.ts";
 import type { Door } from "../door.ts";
 import { ErrorReply, NO_LIST, WrittenReply } from "../protocol/reply.ts";
 import { errorReply } from "../replies.ts";
-import { type Drafting, draftOf, draftOfEdit, draftOfWork, type Errand } from "./drafts.ts";
+import {
+  type Drafting,
+  draftOf,
+  draftOfEdit,
+  draftOfWork,
+  type Errand,
+  located,
+  replyAlone,
+} from "./drafts.ts";
 import type { Drafted } from "./read_then_write.ts";
 import { executionOf, placeOf } from "./transaction.ts";
 import { measureReply, replyText } from "../protocol/reply_encoder.ts";
@@ -110,6 +118,11 @@ export async function send(
 /** The client is at another node: what it is told there is told there. */
 const NO_LINE = { push: () => {}, watchOver: () => {}, cut: () => {} };
 
+/** Whether another node has sent the errand here. It is not sent on, so it cannot circle. */
+export function isForwarded({ call }: Errand): boolean {
+  return call.client.line === NO_LINE;
+}
+
 /** Does what another node's door asks for. */
 export async function carryOutErrand(door: Door, request: Uint8Array): Promise<Uint8Array> {
   const reader = new BytesReader(request);
@@ -143,8 +156,10 @@ async function carryOut(call: Call, manner: PlainManner): Promise<Drafted> {
       ? draftOfWork(manner.work(call))
       : "edit" in manner
       ? draftOfEdit(manner.edit(call))
-      : await draftOf(manner as Drafting, call);
-    return await call.door.draft(call.client, placeOf(call, draft.keys)!, draft);
+      : located(await draftOf(manner as Drafting, call));
+    const place = placeOf(call, draft.keys);
+    if (place === undefined) return { ok: true, reply: replyAlone(draft) };
+    return await call.door.draft(call.client, place, draft);
   } catch (error) {
     return { ok: true, reply: errorReply(error) };
   }

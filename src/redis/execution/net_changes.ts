@@ -16,9 +16,12 @@ import { commandValueOf } from "../values.ts";
 import { partialWrite } from "./partial_writes.ts";
 
 const NO_EXPIRY = { kind: "none" } as const;
+const KEEP_EXPIRY = { kind: "keep" } as const;
 
-function expiryOf({ expiresAtMs }: Pick<RecordView, "expiresAtMs">): Expiry {
-  return expiresAtMs === undefined ? NO_EXPIRY : { kind: "at", timeMs: expiresAtMs };
+/** Drops the conditions of a touch: they were decided in the dry run, and its reply depends on that. */
+function unconditional(operation: TxnOperation): TxnOperation {
+  if (operation.kind !== "touch") return operation;
+  return { kind: "touch", key: operation.key, expiry: operation.expiry };
 }
 
 export interface NetChangesOptions {
@@ -41,6 +44,11 @@ export class NetChanges {
   readonly #changes = new Map<Key, TxnOperation[]>();
   /** What keys held right after a long value had left them, or come to them. */
   readonly #moved = new Map<Key, RecordView | undefined>();
+  /**
+   * The times to live that commands have set. They are committed as relative times, because the
+   * overlay's deadlines come from this node's estimate of partition time.
+   */
+  readonly #ttlsMs = new Map<Key, number>();
 
   constructor(options: NetChangesOptions) {
     this.#options = options;
@@ -68,11 +76,41 @@ export class NetChanges {
 
   /** Call when the overlay has it. */
   note(operation: TxnOperation & { readonly key: Key }): void {
+    this.#noteTtl(operation);
     if (operation.kind !== "move") return void this.#of(operation.key).push(operation);
     const { key, from } = operation;
     this.#first.push(operation);
     this.#changes.delete(key);
     this.#moved.set(from, undefined).set(key, this.#options.overlay.get(key));
+  }
+
+  #noteTtl(operation: TxnOperation & { readonly key: Key }): void {
+    const { key } = operation;
+    let ttlMs: number | undefined;
+    if (operation.kind === "move") {
+      ttlMs = this.#ttlsMs.get(operation.from);
+      this.#ttlsMs.delete(operation.from);
+    } else if (operation.kind !== "delete") {
+      const expiry = "expiry" in operation ? operation.expiry : undefined;
+      if (expiry === undefined ? operation.kind !== "put" : expiry.kind === "keep") return;
+      if (expiry?.kind === "after") ttlMs = expiry.ttlMs;
+    }
+    if (ttlMs === undefined) this.#ttlsMs.delete(key);
+    else this.#ttlsMs.set(key, ttlMs);
+  }
+
+  /** Returns the expiry that gives any key the lifetime that this record has now. */
+  expiryOf({ key, expiresAtMs }: RecordView): Expiry {
+    const ttlMs = this.#ttlsMs.get(key);
+    if (ttlMs !== undefined) return { kind: "after", ttlMs };
+    return expiresAtMs === undefined ? NO_EXPIRY : { kind: "at", timeMs: expiresAtMs };
+  }
+
+  /** Returns the expiry with which the record's own key is written. */
+  #expiryChange(after: RecordView): Expiry {
+    const expiry = this.expiryOf(after);
+    const isKept = expiry.kind === "at" && expiry.timeMs === this.#before(after.key)?.expiresAtMs;
+    return isKept ? KEEP_EXPIRY : expiry;
   }
 
   /** Call before the overlay moves a long value. */
@@ -102,7 +140,7 @@ export class NetChanges {
     const { overlay, documentSizeBytesMax, valueSizeBytesMax } = this.#options;
     const after = overlay.get(key);
     if (after !== undefined && isLong(after.value)) return this.#changingLong(after, own);
-    const operation = own.length === 1 ? own[0] : this.#replacing(key, after);
+    const operation = own.length === 1 ? unconditional(own[0]) : this.#replacing(key, after);
     if (operation?.kind !== "put") return operation;
     const { contentType, value, expiry = NO_EXPIRY } = operation;
     if (value instanceof Uint8Array && value.length > documentSizeBytesMax && kindOf(contentType)) {
@@ -117,7 +155,7 @@ export class NetChanges {
       return this.#before(key) === undefined ? undefined : { kind: "delete", key };
     }
     const { value, contentType } = after;
-    const expiry = expiryOf(after);
+    const expiry = this.#expiryChange(after);
     return { kind: "put", key, value: commandValueOf(value), contentType, expiry };
   }
 
@@ -125,14 +163,13 @@ export class NetChanges {
   #changingLong(after: RecordView, own: readonly TxnOperation[]): TxnOperation | undefined {
     const { key, contentType } = after;
     const edits = this.#options.takeEdits(key);
-    if (edits.length === 0 && own.length === 1) return own[0];
+    if (edits.length === 0 && own.length === 1) return unconditional(own[0]);
+    const expiry = this.#expiryChange(after);
     const made = this.madeBy(key);
-    if (made !== undefined) {
-      return { ...made, edits: concatBytes([made.edits, edits]), expiry: expiryOf(after) };
-    }
-    const isKept = after.expiresAtMs === this.#before(key)?.expiresAtMs;
-    const expiry = isKept ? {} : { expiry: expiryOf(after) };
-    if (edits.length > 0) return { kind: "edit", key, contentType, isNew: false, edits, ...expiry };
-    return isKept ? undefined : { kind: "touch", key, expiry: expiryOf(after) };
+    if (made !== undefined) return { ...made, edits: concatBytes([made.edits, edits]), expiry };
+    const isKept = expiry.kind === "keep" ||
+      expiry.kind === "none" && this.#before(key)?.expiresAtMs === undefined;
+    if (edits.length === 0) return isKept ? undefined : { kind: "touch", key, expiry };
+    return { kind: "edit", key, contentType, isNew: false, edits, ...(isKept ? {} : { expiry }) };
   }
 }

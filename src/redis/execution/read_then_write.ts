@@ -4,23 +4,33 @@
 // all is done again. A node without a replica asks the leader for the records first.
 
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
-import { READ_RECORDS_MAX, REDIS_CONFLICTS_MAX } from "../../base/limits.ts";
+import {
+  READ_RECORDS_MAX,
+  REDIS_CONFLICTS_MAX,
+  REDIS_ERRAND_SIZE_BYTES_MAX,
+  TXN_COMPARES_MAX,
+  TXN_SIZE_BYTES_MAX,
+} from "../../base/limits.ts";
 import { busy } from "../../node/failure.ts";
 import type { AppliedState, Failure } from "../../node/service.ts";
 import type { Clock } from "../../platform/ports.ts";
+import { isLong } from "../../store/mod.ts";
 import type { Key, RecordView, TxnOperation } from "../../store/types.ts";
 import { Basis } from "./basis.ts";
 import { recordOf } from "../commands/reading.ts";
 import { CROSS_PARTITION } from "../errors.ts";
-import { isOwnFault } from "./answers.ts";
+import { type Done, isOwnFault } from "./answers.ts";
+import { isForwarded } from "./errands.ts";
+import { LeaderClock } from "./leader_clock.ts";
+import type { FetchedItems } from "./long_values.ts";
 import type { Keyspace } from "./keyspace.ts";
-import { ErrorReply, type Reply } from "../protocol/reply.ts";
+import { ErrorReply, NO_LIST, type Reply } from "../protocol/reply.ts";
 import type { Draft, Errand } from "./drafts.ts";
 import { LONG_ELSEWHERE } from "./dry_run.ts";
 import { SEVERAL } from "../spread.ts";
 import { Tidying } from "./tidying.ts";
 import type { KeptStructures } from "../structures/kept_structures.ts";
-import { type Lacking, type Tried, tryTogether, type Untogether } from "./trial.ts";
+import { type Lacking, TOO_MANY_KEYS, type Tried, tryTogether, type Untogether } from "./trial.ts";
 
 /** The outcome of a draft. */
 export type Drafted = { readonly ok: true; readonly reply: Reply } | Failure;
@@ -67,9 +77,18 @@ export class ReadsThenWrites {
   }
 }
 
-const TOO_MANY_READ = new ErrorReply(
-  `ERR a command or transaction may look at ${READ_RECORDS_MAX} keys of which this node has no replica`,
+/** Each round reads all known keys again, so their number bounds the work of one request. */
+const READ_ROUNDS_MAX = 1000;
+const TOO_MANY_ROUNDS = new ErrorReply(
+  `ERR Cannot find the keys of the request in ${READ_ROUNDS_MAX} rounds of reads; nothing was done. ` +
+    "Pass a script its keys in KEYS",
 );
+const TOO_MUCH_TO_FETCH = new ErrorReply(
+  `ERR Cannot combine more than ${REDIS_ERRAND_SIZE_BYTES_MAX} bytes of collections that are stored ` +
+    "on different nodes; nothing was done. Give their keys the same {tag}",
+);
+/** Marks a group in which a watched key was touched. Its client is answered with nil. */
+const DEMAND_UNMET = new ErrorReply("ERR a watched key was touched");
 const ELSEWHERE = new ErrorReply(`${CROSS_PARTITION}; nothing was done`);
 const TOO_MANY_CONFLICTS = new ErrorReply(
   "TRYAGAIN others change the same keys all the time; nothing was done",
@@ -79,6 +98,21 @@ const TOO_MANY_CONFLICTS = new ErrorReply(
 const LOCKED_PAUSE_MS_MAX = 20;
 /** How long a replica may take to be as far as the leader was. */
 const CATCH_UP_MS_MAX = 50;
+
+/** Why the first `count` drafts of a group were not carried out. */
+type Stopped =
+  | Untogether
+  | { readonly count: number; readonly failure: Failure }
+  /** The draft needs a long value of this partition, whose leader can carry it out. */
+  | { readonly count: 1; readonly sendTo: PartitionId };
+
+/** What has been learned about the data that a group needs. */
+interface Needs {
+  /** The keys that the drafts use without naming them. */
+  readonly keys: Set<Key>;
+  /** The items of long values of which this node has no replica. */
+  readonly items: Map<Key, FetchedItems>;
+}
 
 /** The drafts of one partition, one group after the other. */
 class Lane {
@@ -93,6 +127,7 @@ class Lane {
   >();
 
   #longWrittenAt: LogIndex = 0;
+  readonly #leaderClock: LeaderClock;
   readonly #tidying = new Tidying((draft) =>
     new Promise((settle) => this.add({ ...draft, owner: {}, settle }))
   );
@@ -103,6 +138,7 @@ class Lane {
     this.#partition = partition;
     this.#options = options;
     this.#isAside = isAside;
+    this.#leaderClock = new LeaderClock(options.clock);
   }
 
   add(draft: Waiting): void {
@@ -135,34 +171,31 @@ class Lane {
         return undefined;
       }
       const { count } = done;
-      let fault: Drafted = "reply" in done ? { ok: true, reply: done.reply } : done.failure;
+      let fault: Drafted = "sendTo" in done
+        ? await this.#options.send!(done.sendTo, this.#waiting[0].errand!)
+        : "reply" in done
+        ? { ok: true, reply: done.reply }
+        : done.failure;
       if (!fault.ok && fault.code === "busy" && fault.keys?.length && !this.#isAside) {
         this.#setAside(count, fault.keys);
         return undefined;
       }
-      if (count === 1 && fault.ok) fault = await this.#elsewhere(this.#waiting[0], fault);
+      const { elsewhere } = this.#options;
+      if (count === 1 && fault.ok && fault.reply === ELSEWHERE && elsewhere !== undefined) {
+        fault = await elsewhere(this.#waiting[0]);
+      }
       if (!fault.ok && !isOwnFault(fault)) {
         for (const { settle } of this.#waiting.splice(0, count)) settle(fault);
         return fault;
       }
       if (count === 1) {
-        const { overtaken, settle } = this.#waiting.shift()!;
-        const isOvertaken = fault.ok && fault.reply === TOO_MANY_CONFLICTS;
-        settle(isOvertaken && overtaken !== undefined ? { ok: true, reply: overtaken } : fault);
+        const isCalledOff = fault.ok && fault.reply === DEMAND_UNMET;
+        this.#waiting.shift()!.settle(isCalledOff ? { ok: true, reply: NO_LIST } : fault);
         return undefined;
       }
       // Down to the one that is to blame.
       most = count >>> 1;
     }
-  }
-
-  /** Carries out what this node can't, or can't in this partition. `fault` says why; it is the outcome if nothing helps. */
-  async #elsewhere(draft: Draft, fault: Drafted & { readonly ok: true }): Promise<Drafted> {
-    const { elsewhere, send } = this.#options;
-    const { errand } = draft;
-    if (fault.reply === ELSEWHERE && elsewhere !== undefined) return await elsewhere(draft);
-    if (fault.reply !== LONG_ELSEWHERE || send === undefined || !errand) return fault;
-    return await send(this.#partition, errand);
   }
 
   /**
@@ -188,29 +221,46 @@ class Lane {
    * Carries out the first drafts of a group in one step. They are tried anew only after their last transaction is known
    * not to have happened (RULES 65): until then the keyspace asks for the outcome of the same one.
    */
-  async #carryOut(
-    group: readonly Draft[],
-  ): Promise<Tried | Untogether | { readonly count: number; readonly failure: Failure }> {
+  async #carryOut(group: readonly Draft[]): Promise<Tried | Stopped> {
     const { keyspace } = this.#options;
-    /** What the drafts need besides the keys that they name. */
-    const found = new Set<Key>();
+    const needs: Needs = { keys: new Set(), items: new Map() };
     /** How far the records must have come that the drafts are tried on, and whether a read says so that began later. */
     let from = this.#longWrittenAt;
     let isSure = false;
-    for (let conflicts = 0; conflicts < REDIS_CONFLICTS_MAX;) {
-      const basis = await this.#basis(group, found, from, isSure);
+    let mustConfirm = false;
+    for (let conflicts = 0, rounds = 0; conflicts < REDIS_CONFLICTS_MAX;) {
+      if (rounds === READ_ROUNDS_MAX) return { count: group.length, reply: TOO_MANY_ROUNDS };
+      if (mustConfirm || this.#lacksTime) {
+        const confirmed = await keyspace.confirm(this.#partition);
+        if (!confirmed.ok) return { count: group.length, failure: confirmed };
+        this.#leaderClock.set(confirmed.timeMs);
+        from = confirmed.appliedIndex;
+        isSure = true;
+        mustConfirm = false;
+      }
+      const basis = await this.#basis(group, needs, from, isSure);
       if (!(basis instanceof Basis)) return { count: group.length, ...basis };
       const tried = this.#try(group, basis);
       if ("missing" in tried) {
-        for (const key of tried.missing) found.add(key);
+        for (const key of tried.missing) needs.keys.add(key);
         // With more of them there would be more to read, time after time.
         group = group.slice(0, tried.count);
+        rounds++;
+        continue;
+      }
+      if ("reply" in tried && tried.reply === LONG_ELSEWHERE) {
+        const found = await this.#findItems(group[0], tried, basis.withoutItems!, needs);
+        if (found === "changed") conflicts++;
+        else if (found === "fetched") rounds++;
+        else return found;
         continue;
       }
       if ("reply" in tried && tried.count > 1) return tried;
       if ("reply" in tried || tried.operations.length === 0 && !basis.isAhead) {
         const answer = basis.isSure
           ? { ok: true, unchanged: basis.locked.length === 0 } as const
+          : basis.size > TXN_COMPARES_MAX // too many for one request to the leader
+          ? { ok: true, unchanged: false } as const
           : await keyspace.unchanged(this.#partition, basis.seen());
         if (!answer.ok) return { count: group.length, failure: answer };
         if (answer.unchanged) {
@@ -223,10 +273,7 @@ class Lane {
         }
         if (locked.length > 0) await this.#pause(Math.min(conflicts, LOCKED_PAUSE_MS_MAX));
         // What others change all the time would never be found unchanged.
-        const confirmed = await keyspace.confirm(this.#partition);
-        if (!confirmed.ok) return { count: group.length, failure: confirmed };
-        from = confirmed.appliedIndex;
-        isSure = true;
+        mustConfirm = true;
       } else {
         const { replies, operations, compares, untidy, done } = tried;
         const outcome = await keyspace.submit(
@@ -237,12 +284,17 @@ class Lane {
           !this.#isAside,
         );
         if (!outcome.ok) return { count: replies.length, failure: outcome };
+        this.#leaderClock.set(outcome.timeMs);
         if (outcome.succeeded) {
-          this.#noteWritten(outcome.appliedIndex, tried);
+          this.#noteWritten(outcome, tried);
           done(outcome.appliedIndex);
           for (const key of untidy) void this.#tidying.begin(key);
           return tried;
         }
+        // A retry resolves a conflict, but not an unmet demand.
+        const isMet = await keyspace.check(basis.demands, !this.#isAside);
+        if (isMet === false) return { count: replies.length, reply: DEMAND_UNMET };
+        if (isMet !== true) return { count: replies.length, failure: isMet };
         from = outcome.appliedIndex;
       }
       conflicts++;
@@ -250,14 +302,51 @@ class Lane {
     return { count: group.length, reply: TOO_MANY_CONFLICTS };
   }
 
+  /** Whether drafts would run on a follower's replica without a recent reading of the leader's time. */
+  get #lacksTime(): boolean {
+    const { keyspace } = this.#options;
+    return !keyspace.leads(this.#partition) && this.#leaderClock.isStale &&
+      keyspace.applied(this.#partition) !== undefined;
+  }
+
+  /**
+   * Deals with a long value whose items this node lacks. The draft goes to the value's leader if it
+   * can. If it has come from another node already, the items come here instead.
+   */
+  async #findItems(
+    { errand }: Draft,
+    tried: Untogether,
+    record: RecordView,
+    { items }: Needs,
+  ): Promise<"changed" | "fetched" | Stopped> {
+    const { keyspace, send } = this.#options;
+    if (keyspace.hasApplied(record)) return "changed";
+    if (tried.count > 1) return tried;
+    if (send !== undefined && errand !== undefined && !isForwarded(errand)) {
+      return { count: 1, sendTo: keyspace.homeOf(record.key) };
+    }
+    items.delete(record.key);
+    const heldBytes = items.values().reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+    const fetched = await keyspace.fetchItems(record, REDIS_ERRAND_SIZE_BYTES_MAX - heldBytes);
+    if (fetched === "changed") return fetched;
+    if (fetched === "too-large") return { count: 1, reply: TOO_MUCH_TO_FETCH };
+    if (!fetched.ok) return { count: 1, failure: fetched };
+    items.set(record.key, fetched);
+    return "fetched";
+  }
+
   #try(group: readonly Draft[], basis: Basis): Tried | Untogether | Lacking {
     const documentSizeBytesMax = this.#options.keyspace.hasLongValues(this.#partition)
       ? this.#options.documentSizeBytesMax()
       : Infinity;
-    const tried = tryTogether(group, basis, { ...this.#options, documentSizeBytesMax });
-    const isElsewhere = "missing" in tried &&
-      !tried.missing.values().every((key) => this.#isOwn(key));
-    return isElsewhere ? { count: group.length, reply: ELSEWHERE } : tried;
+    const spansPartitions = this.#partition === SEVERAL;
+    const options = { ...this.#options, documentSizeBytesMax, spansPartitions };
+    const tried = tryTogether(group, basis, options);
+    if (!("missing" in tried)) return tried;
+    // Only the first missing key is certainly needed. The others may follow from a wrong guess.
+    const missing = [...tried.missing];
+    if (!this.#isOwn(missing[0])) return { count: group.length, reply: ELSEWHERE };
+    return { ...tried, missing: new Set(missing.filter((key) => this.#isOwn(key))) };
   }
 
   #isOwn(key: Key): boolean {
@@ -267,7 +356,7 @@ class Lane {
   /** What this node has applied, if it is so far in time; else the records of the keys that are known to be needed. */
   async #basis(
     group: readonly Draft[],
-    found: ReadonlySet<Key>,
+    needs: Needs,
     from: LogIndex,
     isSure: boolean,
   ): Promise<Basis | { readonly reply: ErrorReply } | { readonly failure: Failure }> {
@@ -278,8 +367,11 @@ class Lane {
       if (state.appliedIndex >= from) return this.#basisHere(state, isSure);
       await this.#pause();
     }
-    const keys = [...new Set([...group.flatMap((draft) => draft.keys), ...found])];
-    if (keys.length > READ_RECORDS_MAX) return { reply: TOO_MANY_READ };
+    const keys = [...new Set([...group.flatMap((draft) => draft.keys), ...needs.keys])];
+    // A large group is split, because only its first drafts may fit in one step.
+    const keysMax = group.length > 1 ? READ_RECORDS_MAX : TXN_COMPARES_MAX;
+    const keysBytes = keys.reduce((sum, key) => sum + key.length, 0);
+    if (keys.length > keysMax || keysBytes > TXN_SIZE_BYTES_MAX) return { reply: TOO_MANY_KEYS };
     const outcome = await keyspace.submit(
       this.#partition,
       keys.map((key) => ({ kind: "get", key })),
@@ -289,12 +381,23 @@ class Lane {
     );
     if (!outcome.ok) return { failure: outcome };
     const held = new Map(keys.map((key, i) => [key, recordOf(outcome.results[i])]));
+    // A follower learns of a commit a moment after the leader has served it.
+    const longs = [...held.values()].filter((record) => isLong(record?.value));
+    for (let waitedMs = 0; waitedMs < CATCH_UP_MS_MAX; waitedMs++) {
+      if (longs.every((record) => keyspace.hasApplied(record!) !== false)) break;
+      await this.#pause();
+    }
     const source = {
       has: (key: Key) => held.has(key),
       get: (key: Key) => held.get(key),
-      lists: (key: Key) => keyspace.lists(key, held.get(key)?.revision ?? 0),
+      lists: (key: Key) => {
+        const record = held.get(key);
+        const fetched = needs.items.get(key);
+        if (record === undefined) return undefined;
+        return fetched?.revision === record.revision ? fetched.lists : keyspace.lists(record);
+      },
     };
-    return new Basis(source, outcome, true, this.#partition === SEVERAL);
+    return new Basis(source, outcome, true, true);
   }
 
   #pause(delayMs = 1): Promise<void> {
@@ -310,19 +413,23 @@ class Lane {
       const own = written.get(key);
       return own === undefined ? state.get(key) : own.record;
     };
-    const { lists, isLocked } = state;
-    return new Basis({ has: (key) => this.#isOwn(key), get, lists, isLocked }, state, isSure);
+    const { lists, isLocked, appliedIndex } = state;
+    const timeMs = this.#options.keyspace.leads(this.#partition)
+      ? state.timeMs
+      : this.#leaderClock.correct(state.timeMs);
+    const source = { has: (key: Key) => this.#isOwn(key), get, lists, isLocked };
+    return new Basis(source, { appliedIndex, timeMs }, isSure);
   }
 
   /** Notes what this node will apply in a moment, if another one leads. */
-  #noteWritten(appliedIndex: LogIndex, tried: Tried): void {
+  #noteWritten({ appliedIndex, timeMs }: Done, tried: Tried): void {
     const state = this.#options.keyspace.applied(this.#partition);
     if (state === undefined || state.appliedIndex >= appliedIndex) return;
     // Items are not kept here: the next commands wait for them.
-    const isLong = ({ kind }: TxnOperation) => kind === "edit" || kind === "move";
-    if (tried.operations.some(isLong)) this.#longWrittenAt = appliedIndex;
+    const changesItems = ({ kind }: TxnOperation) => kind === "edit" || kind === "move";
+    if (tried.operations.some(changesItems)) this.#longWrittenAt = appliedIndex;
     const revision: number = appliedIndex;
-    for (const [key, record] of tried.written()) {
+    for (const [key, record] of tried.written(timeMs)) {
       const now = record && { ...record, revision };
       this.#written.set(key, { appliedIndex, record: now });
     }

@@ -227,7 +227,6 @@ async function draftOfAll(
   return {
     keys: [...new Set([...watched.keys(), ...named, ...more])],
     errand: { call, queued, watched },
-    overtaken: absent.length > 0 ? NO_LIST : undefined,
     tryOut: (dryRun) => {
       if (!dryRun.areUnchanged(revisions)) return NO_LIST;
       dryRun.demand(demands);

@@ -8,7 +8,13 @@ import {
 } from "../../base/limits.ts";
 import type { LogIndex } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
-import type { Key, RecordView, TxnCompare, TxnOperation } from "../../store/types.ts";
+import type {
+  Key,
+  PartitionTimeMs,
+  RecordView,
+  TxnCompare,
+  TxnOperation,
+} from "../../store/types.ts";
 import { type Basis, Unread } from "./basis.ts";
 import type { Draft } from "./drafts.ts";
 import { sizeBytesOf } from "./answers.ts";
@@ -27,7 +33,7 @@ export interface Tried {
   /** Call it when that has been done, in the entry of this index if there was anything to do. */
   done(appliedIndex: LogIndex): void;
   /** What the changed keys hold then, but for their revisions. */
-  written(): ReadonlyMap<Key, RecordView | undefined>;
+  written(timeMs: PartitionTimeMs): ReadonlyMap<Key, RecordView | undefined>;
 }
 
 /** Why the first `count` drafts of a group can't be done together. If it is one, that is the reply to it. */
@@ -36,7 +42,7 @@ export interface Untogether {
   readonly reply: ErrorReply;
 }
 
-const TOO_MANY_KEYS = new ErrorReply(
+export const TOO_MANY_KEYS = new ErrorReply(
   `ERR a command or transaction may look at ${TXN_COMPARES_MAX} keys and change ${TXN_OPERATIONS_MAX}; ` +
     "nothing was done",
 );
@@ -106,7 +112,7 @@ function tryWithinBudget(
       compares,
       untidy: dryRun.untidy(),
       done: (appliedIndex) => dryRun.done(appliedIndex),
-      written: () => dryRun.written(),
+      written: (timeMs) => dryRun.written(timeMs),
     };
   } catch (error) {
     if (basis.guessed.size > 0) return { count, missing: basis.guessed };

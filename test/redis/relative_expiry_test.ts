@@ -1,0 +1,46 @@
+// A time to live is committed as a relative time, however wrong the frontend's estimate of partition
+// time is. Here the estimate is the time of the partition's last entry.
+
+import { assertEquals } from "@std/assert";
+import { replies } from "./client.ts";
+import { TestDoor } from "./harness.ts";
+
+const NOW_MS = 60_000;
+
+/** Transactions, a key, and the time to live that the key has afterwards. */
+const CASES: [string[], string, number][] = [
+  [["HSET k f 1", "EXPIRE k 5"], "k", 5000],
+  [["EXPIRE old 5", "RPUSH old b"], "old", 5000],
+  [["RPUSH old b", "PEXPIRE old 9", "PEXPIRE old 7000 GT"], "old", 7000],
+  [["SET k a EX 5", "APPEND k b", "SET k c KEEPTTL"], "k", 5000],
+  [["SET k a", "GETEX k EX 5"], "k", 5000],
+  [["EXPIRE old 5", "COPY old k"], "k", 5000],
+  [["EXPIRE old 5", "RENAME old k", "RPUSH k b"], "k", 5000],
+  [["EXPIRE old 5", "RENAME old far"], "far", 5000],
+  [["SET a 1 EX 5", "RENAME a b", "RENAME b k"], "k", 5000],
+  [["EXPIRE old 5", "PERSIST old", "RPUSH old b"], "old", -1],
+  [["EXPIRE old 5", "DEL old", "RPUSH old b"], "old", -1],
+  [["EXPIRE old 5", "RENAME old k", "RPUSH old b"], "old", -1],
+  [["EXPIRE old 5", `PEXPIREAT old ${NOW_MS + 300}`, "RPUSH old b"], "old", 300],
+  [["SET k a EX 5", "APPEND k b", "SET k c"], "k", -1],
+];
+
+for (const [kind, documentBytes] of [["short", 1000], ["long", 0]]) {
+  Deno.test(`times to live in a transaction count from its commit: ${kind} collections`, async () => {
+    for (const [commands, key, ttlMs] of CASES) {
+      await using test = await TestDoor.open();
+      test.door.encodings.set("structure-max-document-bytes", String(documentBytes));
+      const client = await test.client();
+      await client.call("RPUSH", "old", "a");
+      // Entries get the true time, and reads the stale one.
+      const { readSnapshot } = test.node;
+      test.node.readSnapshot = async (...request) => ({
+        ...await readSnapshot.apply(test.node, request),
+        timeMs: 0,
+      });
+      test.node.timeMs = NOW_MS;
+      await replies(client, "MULTI", ...commands, "EXEC");
+      assertEquals(await client.call("PTTL", key), ttlMs, commands.join("; "));
+    }
+  });
+}

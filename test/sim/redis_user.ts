@@ -1,0 +1,65 @@
+// A Redis client in a simulated cluster. Each call lets simulated time pass until it is answered.
+
+import { type Received, ServerError } from "../../src/redis/protocol/reply_parser.ts";
+import { TestClient } from "../redis/client.ts";
+import { Incarnation } from "./clock.ts";
+import type { IdleCluster } from "./idle_cluster.ts";
+import type { SimNode } from "./sim_node.ts";
+
+type Request = readonly (string | number)[];
+
+function shown(reply: Received): unknown {
+  if (reply instanceof ServerError) return `error: ${reply.message}`;
+  return Array.isArray(reply) ? reply.map(shown) : reply;
+}
+
+export class RedisUser {
+  readonly #cluster: IdleCluster;
+  readonly #life: Incarnation;
+  #client!: TestClient;
+
+  private constructor(cluster: IdleCluster, name: string) {
+    this.#cluster = cluster;
+    this.#life = new Incarnation(cluster.scheduler, name);
+  }
+
+  static async connect(cluster: IdleCluster, node: SimNode): Promise<RedisUser> {
+    const user = new RedisUser(cluster, `user of ${node.name}`);
+    const dial = () => cluster.network.forNode(user.#life).dial(`${node.name}:90`, 1000);
+    user.#client = await user.#await(async () => new TestClient(await dial()));
+    return user;
+  }
+
+  async #await<T>(begin: () => Promise<T>): Promise<T> {
+    let done: { value: T } | undefined;
+    this.#life.run(() => void begin().then((value) => done = { value }));
+    await this.#cluster.scheduler.runUntil("a Redis reply", 60_000, () => done !== undefined);
+    return done!.value;
+  }
+
+  /** Returns the replies, errors as `error: ` and their text. */
+  async pipeline(requests: readonly Request[]): Promise<unknown[]> {
+    return (await this.#await(() => this.#client.pipeline(requests))).map(shown);
+  }
+
+  async call(...request: Request): Promise<unknown> {
+    return (await this.pipeline([request]))[0];
+  }
+
+  /** Returns the reply to EXEC. */
+  async transaction(requests: readonly Request[]): Promise<unknown> {
+    return (await this.pipeline([["MULTI"], ...requests, ["EXEC"]])).at(-1);
+  }
+
+  /** Sends a request at intervals, in the background, until the returned function is called. */
+  repeat(request: Request, intervalMs: number): () => void {
+    let isOver = false;
+    const send = () => {
+      if (isOver) return;
+      this.#life.run(() => void this.#client.pipeline([request]));
+      this.#cluster.scheduler.schedule(intervalMs, send);
+    };
+    send();
+    return () => isOver = true;
+  }
+}

@@ -52,6 +52,17 @@ async function fillLong(node: TestNode, tag: string): Promise<void> {
   await post(node, "/txn", { then });
 }
 
+/** Sends a cross-partition transaction whose last operation fails; the veto is recorded. */
+async function vetoSpread(node: TestNode, tag: string, puts: readonly unknown[]): Promise<void> {
+  const response = await fetch(`http://${node.http}/txn`, {
+    method: "POST",
+    headers: { "content-type": "application/json", "idempotency-key": `${tag}-veto` },
+    body: JSON.stringify({ then: [...puts, { op: "increment", key: "text" }] }),
+  });
+  const { code } = await response.json();
+  if (code !== "not-a-number") throw new Error(`Cannot record a veto: the response is ${code}`);
+}
+
 /** Something of every kind that a log, a snapshot or a backup may hold. */
 async function fill(node: TestNode): Promise<void> {
   // More than is kept in a log before a snapshot, so that there is one of each partition.
@@ -117,6 +128,7 @@ async function fillLater(node: TestNode, tag: string): Promise<void> {
     (_, i) => ({ op: "put", key: `${tag}-${i}`, value: "1" }),
   );
   await post(node, "/txn", { then: spread });
+  await vetoSpread(node, tag, spread);
   await fillLong(node, tag);
   const cleared = await fetch(`http://${node.http}/keys?prefix=${tag}-old`, {
     method: "DELETE",

@@ -1,8 +1,10 @@
-// A rolling upgrade on real processes: a cluster of the version before this one becomes one of this version node by
+// A rolling upgrade on real processes: a cluster of the latest release becomes one of this version node by
 // node, one goes back and comes again, and one loses its data meanwhile. Clients see no error, nothing is lost or done
 // twice, and replicas of both versions are in the same state.
 
 import { assert, assertEquals } from "@std/assert";
+import { Redis } from "ioredis";
+import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { connect, type Kv } from "../../src/client/mod.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { clusterView, TestCluster, type TestNode } from "../support/cluster.ts";
@@ -91,7 +93,7 @@ async function compareStates(nodes: readonly TestNode[]): Promise<void> {
 }
 
 Deno.test({
-  name: `nodes of the version before this one (${commit?.slice(0, 9)}) are replaced one by one`,
+  name: `nodes of an earlier version (${commit?.slice(0, 9)}) are replaced one by one`,
   ignore: commit === undefined,
   async fn() {
     const dir = Deno.makeTempDirSync({ prefix: "pontoon-earlier-" });
@@ -151,6 +153,141 @@ Deno.test({
     }
   },
 });
+
+/** Counters that every transaction increments together. */
+const LEDGER = Array.from({ length: 8 }, (_, i) => `ledger-${i}`);
+
+/** Cross-partition `WATCH`, `MULTI` and `EXEC` through every node, and what became of them. */
+class RedisLoad {
+  /** Transactions that committed, by node. */
+  readonly committed = new Map<TestNode, number>();
+  /** Transactions that ended with an error or a lost connection. */
+  unknown = 0;
+  #isStopped = false;
+  #round = 0;
+
+  constructor(readonly nodes: readonly TestNode[]) {}
+
+  get total(): number {
+    return this.committed.values().reduce((sum, count) => sum + count, 0);
+  }
+
+  /** Runs `change` under load, and goes on until every node has committed more transactions. */
+  async during(change: () => Promise<unknown>): Promise<void> {
+    this.#isStopped = false;
+    const all = Promise.all(this.nodes.map((node) => this.#work(node)));
+    all.catch(() => this.#isStopped = true);
+    try {
+      await change();
+      const before = new Map(this.committed);
+      const advanced = (node: TestNode) => this.committed.get(node)! >= (before.get(node) ?? 0) + 3;
+      await until(
+        "every node commits transactions",
+        PATIENCE_MS,
+        () => Promise.resolve(this.#isStopped || this.nodes.every(advanced)),
+      );
+    } finally {
+      this.#isStopped = true;
+      await all;
+    }
+  }
+
+  async #work(node: TestNode): Promise<void> {
+    while (!this.#isStopped) {
+      const options = { lazyConnect: true, retryStrategy: null, enableOfflineQueue: false };
+      const redis = new Redis(node.redis.plain, "127.0.0.1", options).on("error", () => {});
+      try {
+        let isOpen = await redis.connect().then(() => true, () => false);
+        do {
+          isOpen &&= await this.#transact(redis, node);
+          await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+        } while (isOpen && !this.#isStopped);
+      } finally {
+        redis.disconnect();
+      }
+    }
+  }
+
+  /** Returns false after an error. */
+  async #transact(redis: Redis, node: TestNode): Promise<boolean> {
+    const watched = `absent-${this.#round++}`;
+    if (await redis.watch(watched).catch(() => undefined) === undefined) return false;
+    const multi = redis.multi().set(watched, "1");
+    for (const key of LEDGER) multi.incr(key);
+    const replies = await multi.exec().catch(() => undefined);
+    if (replies === null) return true;
+    if (replies === undefined) {
+      this.unknown++;
+      return false;
+    }
+    const counts = replies.slice(1).map(([error, count]) => error ?? count);
+    assertEquals(counts, LEDGER.map(() => counts[0]), "the counters are equal");
+    this.committed.set(node, (this.committed.get(node) ?? 0) + 1);
+    return true;
+  }
+}
+
+Deno.test({
+  name: "an upgrade and a rollback under cross-partition Redis transactions keep replicas equal",
+  ignore: commit === undefined,
+  async fn() {
+    const dir = Deno.makeTempDirSync({ prefix: "pontoon-earlier-" });
+    try {
+      layOut(commit!, dir);
+      await using cluster = TestCluster.start({
+        nodes: 3,
+        partitions: PARTITIONS,
+        checkout: dir,
+        redis: true,
+      });
+      await cluster.ready(PATIENCE_MS);
+      const { nodes } = cluster;
+      await using kv = await connect(nodes.map(({ http }) => http));
+      assertEquals(new Set(LEDGER.map((key) => kv.partitionOf(key))).size, PARTITIONS);
+      const load = new RedisLoad(nodes);
+      const step = async (change: () => Promise<unknown>) => {
+        await load.during(change);
+        const counts = (await kv.getMany(LEDGER)).map(({ value }) => Number(value));
+        assertEquals(counts, LEDGER.map(() => counts[0]));
+        const { total, unknown } = load;
+        const message = `${counts[0]} applied, ${total} acknowledged, ${unknown} unknown`;
+        assert(counts[0] >= total && counts[0] <= total + unknown, message);
+        await compareStates(nodes);
+      };
+      const replace = (node: TestNode, checkout: string | undefined) =>
+        step(async () => {
+          cluster.signal(node, "SIGTERM");
+          assertEquals((await node.process!.status).code, 0, `${node.name} stops gracefully`);
+          node.checkout = checkout;
+          cluster.spawn(node);
+          await cluster.ready(PATIENCE_MS);
+        });
+
+      // Upgrade all nodes, roll all of them back, and upgrade them again.
+      for (const checkout of [undefined, dir, undefined]) {
+        for (const node of nodes) await replace(node, checkout);
+      }
+      await step(() => raiseLevel(nodes));
+      // A restart replays the prepares of both levels.
+      await replace(nodes[0], undefined);
+    } finally {
+      Deno.removeSync(dir, { recursive: true });
+    }
+  },
+});
+
+function raiseLevel(nodes: readonly TestNode[]): Promise<unknown> {
+  return until("every node is at the newest level", PATIENCE_MS, async () => {
+    const response = await fetch(`http://${nodes[0].http}/cluster/level`, {
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ action: "raise" }),
+    });
+    await response.body?.cancel();
+    const views = await Promise.all(nodes.map(({ http }) => clusterView(http)));
+    return views.every((view) => view?.featureLevel?.level === NEWEST_LEVEL);
+  });
+}
 
 /** Every partition has three voters again and nothing moves. */
 function settled(cluster: TestCluster): Promise<unknown> {

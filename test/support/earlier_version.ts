@@ -3,8 +3,9 @@
 import { buildArguments, builtFile } from "../../scripts/support/node_script.ts";
 
 const ROOT = decodeURIComponent(new URL("../../", import.meta.url).pathname);
-/** How far back a change of src/ is looked for. */
-const COMMITS_MAX = 500;
+/** The latest release. */
+const RELEASE = "02ef80b9";
+
 /** What git says; undefined where it refuses, or is not there. */
 function git(args: readonly string[], env: Record<string, string> = {}): string | undefined {
   try {
@@ -26,16 +27,11 @@ export function commitNamed(name: string): string | undefined {
 }
 
 /**
- * The commit of the version before this one: the newest on the way back from HEAD whose src/ is not the one that is
- * here; PONTOON_EARLIER names another. undefined where the history does not reach so far, or this is no clone.
+ * Returns the commit to upgrade from: the latest release, unless PONTOON_EARLIER names another.
+ * Returns undefined if the history does not contain it, or if this copy is not a clone.
  */
 export function earlierCommit(): string | undefined {
-  const named = Deno.env.get("PONTOON_EARLIER");
-  if (named !== undefined && named !== "") return commitNamed(named);
-  const commits = git(["rev-list", "--first-parent", `--max-count=${COMMITS_MAX}`, "HEAD"]);
-  return commits?.split("\n").find((commit) =>
-    git(["diff", "--name-only", commit, "--", "src"]) !== ""
-  );
+  return commitNamed(Deno.env.get("PONTOON_EARLIER") || RELEASE);
 }
 
 /** Lays the files of `commit` out below `dir`, which exists, and builds the node. */

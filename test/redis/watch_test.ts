@@ -108,3 +108,18 @@ Deno.test("EXEC is retried if only a key that is not watched has changed", async
   };
   assertEquals((await client.pipeline([["MULTI"], ["INCR", "mine"], ["EXEC"]])).at(-1), [6]);
 });
+
+Deno.test("a change to a watched long value calls off an EXEC that shares its commit", async () => {
+  await using test = await TestDoor.open();
+  test.door.encodings.set("structure-max-document-bytes", "0");
+  const client = await test.client();
+  await client.call("HSET", "stock", "left", 1);
+  await client.call("WATCH", "stock");
+  const take = ["HINCRBY", "stock", "left", -1];
+  const replies = await client.pipeline([take, ["MULTI"], take, ["EXEC"], [
+    "HGET",
+    "stock",
+    "left",
+  ]]);
+  assertEquals(replies, [0, "OK", "QUEUED", null, "0"]);
+});

@@ -173,8 +173,9 @@ export class DryRun implements Structures {
 
   /** Whether the keys still have these revisions; 0: they don't exist. */
   areUnchanged(revisions: ReadonlyMap<Key, number> = new Map()): boolean {
+    // Edits of a long value do not reach the overlay, so its revision does not show them.
     return revisions.entries().every(([key, revision]) =>
-      (this.get(key)?.revision ?? 0) === revision
+      (this.get(key)?.revision ?? 0) === revision && !this.#changes.has(key)
     );
   }
 

@@ -58,6 +58,11 @@ export class NetChanges {
     return this.#changes.size + this.#moved.size;
   }
 
+  /** Whether a command has written the key. */
+  has(key: Key): boolean {
+    return this.#changes.has(key) || this.#moved.has(key);
+  }
+
   /** The keys that were changed. */
   keys(): Set<Key> {
     return new Set([...this.#changes.keys(), ...this.#moved.keys()]);

@@ -63,6 +63,8 @@ export interface DoorOptions {
   readonly access: Access;
   readonly requestTimeoutMs: number;
   memoryBytes(): number | undefined;
+  /** The CPU time that the process has used, if the platform reports it. */
+  cpuSeconds?(): number | undefined;
 }
 
 export class Door {
@@ -84,6 +86,8 @@ export class Door {
   readonly memoryBytes: () => number | undefined;
   readonly tally: Tally;
   readonly keyCounts: KeyCounts;
+  /** The address of the plain port that SENTINEL gives to clients. */
+  advertisedAddress: Address | undefined;
   #lastId = 0;
   readonly #options: DoorOptions;
   readonly #connections = new Map<number, ClientConnection>();

@@ -1,5 +1,6 @@
 // The door before a fake node with the real state machine, spoken to as clients speak to it.
 
+import process from "node:process";
 import { Door, type DoorOptions, OPEN_ACCESS } from "../../src/redis/mod.ts";
 import { DenoClock, NodeDigest } from "../../src/platform/deno/mod.ts";
 import type { Log, TimerHandle } from "../../src/platform/ports.ts";
@@ -73,6 +74,10 @@ export class TestDoor implements AsyncDisposable {
       access: OPEN_ACCESS,
       requestTimeoutMs: 1000,
       memoryBytes: () => 1,
+      cpuSeconds: () => {
+        const { user, system } = process.cpuUsage();
+        return (user + system) / 1e6;
+      },
       ...options,
     });
   }

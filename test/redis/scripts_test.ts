@@ -4,7 +4,7 @@ import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/
 import type { Principal } from "../../src/auth/mod.ts";
 import type { Access } from "../../src/redis/mod.ts";
 import { ServerError } from "../../src/redis/protocol/reply_parser.ts";
-import type { TestClient } from "./client.ts";
+import { replies, type TestClient } from "./client.ts";
 import { HandClock, TestDoor } from "./harness.ts";
 
 async function errorOf(promise: Promise<unknown>): Promise<string> {
@@ -190,14 +190,14 @@ Deno.test("scripts are part of transactions", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const script = `return redis.call("incrby", KEYS[1], ARGV[1])`;
-  const replies = await client.pipeline([
+  const all = await client.pipeline([
     ["MULTI"],
     ["SET", "n", 1],
     ["EVAL", script, 1, "n", 5],
     ["GET", "n"],
     ["EXEC"],
   ]);
-  assertEquals(replies.at(-1), ["OK", 6, "6"]);
+  assertEquals(all.at(-1), ["OK", 6, "6"]);
 });
 
 Deno.test("a script may do what its client may", async () => {
@@ -222,4 +222,37 @@ Deno.test("a script may do what its client may", async () => {
     const error = await errorOf(evaluate(client, script));
     assert(error.startsWith("NOPERM"), error);
   }
+});
+
+Deno.test("integers beyond 32 bits survive the standard library", async () => {
+  await using test = await TestDoor.open();
+  const client = await test.client();
+  const expected = {
+    "('%d|%015d|%x|%u'):format(1700000000000, 2^31, 2^40, -1)":
+      "1700000000000|000002147483648|10000000000|18446744073709551615",
+    "tonumber('1ffffffffff', 16)": 2199023255551,
+    "('abc'):sub(2, 2^53)": "bc",
+    "math.random(1e10) >= 1": 1,
+  };
+  for (const [expression, value] of Object.entries(expected)) {
+    assertEquals(await evaluate(client, `return ${expression}`), value, expression);
+  }
+});
+
+Deno.test("SELECT in a script applies to the rest of the script, not to the connection", async () => {
+  await using test = await TestDoor.open();
+  const client = await test.client();
+  const script = `local own = redis.call('get', 'k')
+    redis.call('select', ARGV[1])
+    return {own, redis.call('getdel', 'k')}`;
+  await replies(client, "SET k zero", "SELECT 2", "SET k two", "SELECT 1", "SET k one");
+  assertEquals(await client.call("EVAL", script, 0, 2), ["one", "two"]);
+  const transaction = [["MULTI"], ["EVAL", script, 1, "k", 0], ["GET", "k"], ["EXEC"]];
+  assertEquals((await client.pipeline(transaction)).at(-1), [["one", "zero"], "one"]);
+  assertEquals(
+    await replies(client, "GET k", "SELECT 2", "GET k", "SELECT 0", "GET k"),
+    ["one", "OK", null, "OK", null],
+  );
+  const strict = await test.client({ isStrict: true });
+  assertStringIncludes(await errorOf(strict.call("EVAL", script, 0, 2)), "not allowed in cluster");
 });

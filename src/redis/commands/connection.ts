@@ -101,13 +101,19 @@ export function databaseOf(text: string): number | undefined {
   return number === undefined || number < 0 || number >= DATABASES ? undefined : Number(number);
 }
 
-function select({ client, words }: Call): Reply {
-  integerOf(words[1]);
-  const database = databaseOf(words[1]);
+/** Returns the database that SELECT names. Throws CommandError if the client cannot use it. */
+export function selectedDatabase(client: Client, text: string): number {
+  integerOf(text);
+  const database = databaseOf(text);
   if (database === undefined) throw new CommandError("ERR DB index is out of range");
   if (client.isStrict && database !== 0) {
     throw new CommandError("ERR SELECT is not allowed in cluster mode");
   }
+  return database;
+}
+
+function select({ client, words }: Call): Reply {
+  selectedDatabase(client, words[1]);
   return OK;
 }
 

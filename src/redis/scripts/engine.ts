@@ -3,15 +3,16 @@
 //
 // *Contract:* whatever a script does, the next one finds the interpreter as the first one did.
 
-import { REDIS_SCRIPT_STEPS_MAX } from "../../base/limits.ts";
 import { ErrorReply, type Reply, type RespVersion } from "../protocol/reply.ts";
 import { bitLibrary } from "./bits.ts";
 import { GLOBALS, Interpreter, type LuaFunction, type LuaState, LuaType } from "./interpreter.ts";
 import { JsonLibraries } from "./json.ts";
+import { type Deadline, LimitExceeded } from "./limits.ts";
 import { packLibrary } from "./message_pack.ts";
 import { PRELUDE } from "./prelude.ts";
 import { structLibrary } from "./structs.ts";
 import { pushReply, replyAt, textOfNumber } from "./values.ts";
+import { widenIntegers } from "./wide_integers.ts";
 
 /** Where the script comes from in its errors. */
 const SOURCE = "@user_script";
@@ -20,6 +21,9 @@ const LIBRARIES = ["base", "string", "table", "math"] as const;
 const FUNCTIONS_MAX = 1000;
 /** Memory that is used again and again; beyond it the interpreter is made anew. */
 const KEPT_SIZE_BYTES = 32 * 1024 ** 2;
+
+/** The length at which `redis.log` cuts a message, as in Redis. */
+const LOG_LENGTH_MAX = 1023;
 
 /** A script, and its name by its content. */
 export interface Script {
@@ -39,15 +43,11 @@ export interface EngineOptions {
   sha1Hex(text: string): string;
 }
 
-/** A script has taken more steps or memory than it may: nothing of it is done. */
-export class Exhausted extends Error {}
-
 interface Life {
   readonly lua: Interpreter;
   readonly state: LuaState;
   readonly json: JsonLibraries;
   readonly handler: number;
-  readonly hook: number;
   /** By digest. */
   readonly functions: Map<string, number>;
 }
@@ -64,19 +64,25 @@ export class Engine {
     this.#options = options;
   }
 
-  /** Why the script can't be compiled; undefined if it can. */
-  faultOf(script: Script): string | undefined {
-    return this.#kept((life) => {
+  /** Returns why the script cannot be compiled, if it cannot. Throws {@linkcode LimitExceeded}. */
+  faultOf(script: Script, deadline: Deadline): string | undefined {
+    return this.#kept(deadline, (life) => {
       const compiled = this.#compile(life, script);
       life.lua.setTop(life.state, 0);
       return compiled;
     });
   }
 
-  /** What the script returns, or its error. Throws {@linkcode Exhausted}, and whatever its host threw. */
-  run(script: Script, keys: readonly string[], values: readonly string[], host: Host): Reply {
-    this.#end = undefined;
-    const reply = this.#kept((life): Reply => {
+  /** What the script returns, or its error. Throws {@linkcode LimitExceeded}, and whatever its host threw. */
+  run(
+    script: Script,
+    keys: readonly string[],
+    values: readonly string[],
+    host: Host,
+    deadline: Deadline,
+  ): Reply {
+    deadline.check();
+    const reply = this.#kept(deadline, (life): Reply => {
       const { lua, state } = life;
       this.#host = host;
       this.#resp = 2;
@@ -91,10 +97,7 @@ export class Engine {
         pushReply(lua, state, texts, 2);
         lua.setField(state, GLOBALS, name);
       }
-      lua.hook(state, life.hook, REDIS_SCRIPT_STEPS_MAX);
       const succeeded = lua.call(state, 0, 1, 1);
-      lua.hook(state, 0, 0);
-      if (this.#end instanceof Exhausted) throw this.#end;
       const reply = this.#end !== undefined
         ? null
         : succeeded
@@ -109,17 +112,20 @@ export class Engine {
   }
 
   /** Has `use` work with an interpreter, which is given up if anything goes wrong in it. */
-  #kept<T>(use: (life: Life) => T): T {
+  #kept<T>(deadline: Deadline, use: (life: Life) => T): T {
     const life = this.#life ?? this.#begin();
+    life.lua.deadline = deadline;
+    this.#end = undefined;
     this.#life = undefined;
     let result: T;
     try {
       result = use(life);
     } catch (error) {
-      // An error of Lua's that nothing caught, or of the module itself.
-      const isOwn = typeof error === "number" || error instanceof RangeError ||
-        error instanceof WebAssembly.RuntimeError;
-      throw isOwn ? new Exhausted() : error;
+      // A script that caught the host's error has run on with replies that the host never gave.
+      if (this.#end !== undefined) throw this.#end;
+      if (error instanceof RangeError) throw new LimitExceeded("nesting");
+      const isTrap = typeof error === "number" || error instanceof WebAssembly.RuntimeError;
+      throw isTrap ? new LimitExceeded("memory") : error;
     }
     if (life.lua.sizeBytes <= KEPT_SIZE_BYTES && life.functions.size <= FUNCTIONS_MAX) {
       this.#life = life;
@@ -130,12 +136,7 @@ export class Engine {
   #begin(): Life {
     const lua = new Interpreter(this.#options.module, () => this.#options.wallMs());
     const state = lua.newState(LIBRARIES);
-    const hook = lua.addHook((running) => {
-      this.#end ??= new Exhausted();
-      // From here on at every step, so that nothing the script catches lets it go on.
-      lua.hook(running, hook, 1);
-      this.#raise(lua, running, "the script takes too long");
-    });
+    widenIntegers(lua, state);
     lua.load(state, PRELUDE, "=redis");
     const json = new JsonLibraries(lua);
     lua.pushLibrary(state, this.#commands(lua));
@@ -147,7 +148,7 @@ export class Engine {
       throw new Error(`the prelude of scripts fails: ${lua.stringAt(state, -1)}`);
     }
     const handler = lua.add((running) => this.#describe(lua, running));
-    return { lua, state, json, handler, hook, functions: new Map() };
+    return { lua, state, json, handler, functions: new Map() };
   }
 
   /** Pushes the script as a function; or says why it is none. */
@@ -169,11 +170,6 @@ export class Engine {
   }
 
   // --------------------------------------------------------------------------------------------- errors
-
-  #raise(lua: Interpreter, state: LuaState, text: string): never {
-    lua.pushString(state, text);
-    return lua.raise(state);
-  }
 
   /** Raises an error as commands have them. */
   #raiseReply(lua: Interpreter, state: LuaState, text: string): never {
@@ -200,7 +196,7 @@ export class Engine {
 
   #errorReply({ lua, state }: Life, { digest }: Script): Reply {
     // Without memory for the handler Lua leaves its own text.
-    if (lua.typeAt(state, -1) !== LuaType.Table) throw new Exhausted();
+    if (lua.typeAt(state, -1) !== LuaType.Table) throw new LimitExceeded("memory");
     lua.field(state, -1, "err");
     const text = lua.typeAt(state, -1) === LuaType.String
       ? lua.stringAt(state, -1)
@@ -228,7 +224,8 @@ export class Engine {
       },
       log: (state) => {
         const texts = this.#words(lua, state).slice(1);
-        this.#host!.log(lua.numberAt(state, 1), texts.join(" "));
+        this.#host!.log(lua.numberAt(state, 1), texts.join(" ").slice(0, LOG_LENGTH_MAX));
+        lua.deadline?.check();
         return 0;
       },
       setresp: (state) => {
@@ -252,10 +249,11 @@ export class Engine {
         ? new ErrorReply("ERR Please specify at least one argument for this redis lib call")
         : this.#host!.call(words);
     } catch (error) {
-      if (typeof error === "number") throw error;
+      if (typeof error === "number" || error instanceof LimitExceeded) throw error;
       this.#end = error;
       reply = new ErrorReply("ERR the script has ended");
     }
+    lua.deadline?.check();
     pushReply(lua, state, reply, this.#resp);
     if (reply instanceof ErrorReply && (raises || this.#end !== undefined)) lua.raise(state);
     return 1;

@@ -2,10 +2,13 @@
 // and start programs for scripts. What the module may ask for is given here, and is next to nothing.
 //
 // *Contract:* texts are bytes, one a character. An error that Lua raises leaves a function that JavaScript has given to
-// Lua as an exception which is a number; it must not be caught there.
+// Lua as an exception which is a number; it must not be caught there. Any method can throw LimitExceeded from
+// the middle of C code, after which the interpreter must be discarded.
 
 import { latin1FromRange, writeLatin1 } from "../../base/bytes.ts";
 import { REDIS_SCRIPT_MEMORY_BYTES_MAX } from "../../base/limits.ts";
+import { type Deadline, LimitExceeded } from "./limits.ts";
+import { toInt64 } from "./numbers.ts";
 
 /** A `lua_State`. */
 export type LuaState = number;
@@ -18,7 +21,10 @@ export const GLOBALS = -10002;
 /** Where a function finds the value that was pushed with it. */
 export const UPVALUE = GLOBALS - 1;
 const REGISTRY = -10000;
-const COUNT_HOOK = 8;
+/** The units of work between two checks of the deadline (metering.ts): less than 1 ms of C code. */
+const FUEL = 20_000;
+/** The bytes that can be copied in about the time of one unit of work. */
+const BYTES_PER_FUEL = 8;
 const PAGE_BYTES = 64 * 1024;
 /** Where `source` and `currentline` stand in a `lua_Debug`, and how long that is. */
 const SOURCE_OFFSET = 16;
@@ -42,6 +48,7 @@ const OFTEN = {
   top: "lua_gettop",
   type: "lua_type",
   text: "lua_tolstring",
+  length: "lua_objlen",
   number: "lua_tonumber",
   pushText: "lua_pushlstring",
   setTop: "lua_settop",
@@ -76,10 +83,15 @@ function adapterOf(parameters: number, results: number): WebAssembly.Module {
   );
 }
 
+const FUNCTION_ADAPTER = adapterOf(1, 1);
+const REFUEL_ADAPTER = adapterOf(0, 1);
+
 /** What the compiled library would have of a system; scripts reach none of it. */
 const NO_SUCH_CALL = -1;
 
 export class Interpreter {
+  /** The time limit of the running script. */
+  deadline: Deadline | undefined;
   readonly #exports: Exports;
   readonly #wallMs: () => number;
   #bytes: Uint8Array;
@@ -90,7 +102,14 @@ export class Interpreter {
   readonly #length: number;
   readonly #debug: number;
 
-  /** Gives scripts the time by `wallMs`. */
+  /** The fuel for work that JavaScript does; the module counts its own. */
+  #fuel = FUEL;
+  /** The bytes that the running JavaScript function has copied out of Lua's memory. */
+  #copiedBytes = 0;
+  /** Whether Lua code is running. Afterwards, the reply limit bounds what is copied. */
+  #isCalling = false;
+
+  /** Instantiates a module that `meterModule` has rewritten. */
   constructor(module: WebAssembly.Module, wallMs: () => number) {
     this.#wallMs = wallMs;
     const imports: Record<string, Record<string, WebAssembly.ImportValue>> = {};
@@ -101,6 +120,7 @@ export class Interpreter {
     this.#exports = new WebAssembly.Instance(module, imports).exports as Exports;
     this.#bytes = new Uint8Array(this.#exports.memory.buffer);
     this.#often = this.#oftenOf();
+    this.#insert(new WebAssembly.Instance(REFUEL_ADAPTER, { e: { f: () => this.#refuel() } }));
     this.#native("emscripten_stack_init")();
     this.#native("__wasm_call_ctors")();
     this.#length = this.#native("malloc")(4);
@@ -123,8 +143,10 @@ export class Interpreter {
       _emscripten_throw_longjmp: () => {
         throw Infinity;
       },
-      emscripten_memcpy_js: (to, from, length) =>
-        void this.#memory().copyWithin(to, from, from + length),
+      emscripten_memcpy_js: (to, from, length) => {
+        this.charge(length / BYTES_PER_FUEL);
+        this.#memory().copyWithin(to, from, from + length);
+      },
       emscripten_resize_heap: (size) => {
         const { memory } = this.#exports;
         if (size >>> 0 > REDIS_SCRIPT_MEMORY_BYTES_MAX) return 0;
@@ -140,9 +162,19 @@ export class Interpreter {
       environ_get: () => 0,
       // Lua gives up where an error is raised that nothing catches: for lack of memory.
       exit: () => {
-        throw new RangeError("the interpreter of scripts has no memory left");
+        throw new LimitExceeded("memory");
       },
     };
+  }
+
+  #refuel(): number {
+    this.deadline?.check();
+    return FUEL;
+  }
+
+  /** Counts work that JavaScript does for a script without calling into the module. */
+  charge(units: number): void {
+    if ((this.#fuel -= units) <= 0) this.#fuel = this.#refuel();
   }
 
   /** Those that each call of a command needs. */
@@ -177,13 +209,14 @@ export class Interpreter {
 
   /** Puts a text where Lua can read it, until the next one. Its end is marked by a zero. */
   #place(text: string): number {
+    this.charge(text.length / BYTES_PER_FUEL);
     if (text.length >= this.#roomSizeBytes) {
       if (this.#room !== 0) this.#native("free")(this.#room);
       this.#roomSizeBytes = Math.max(4096, 2 * text.length);
       this.#room = this.#native("malloc")(this.#roomSizeBytes);
       if (this.#room === 0) {
         this.#roomSizeBytes = 0;
-        throw new RangeError("no memory is left for scripts");
+        throw new LimitExceeded("memory");
       }
     }
     const bytes = this.#memory();
@@ -203,7 +236,11 @@ export class Interpreter {
 
   /** Takes a function in; what {@linkcode pushFunction} needs to push it. */
   add(run: LuaFunction): number {
-    return this.#insert(new WebAssembly.Instance(adapterOf(1, 1), { e: { f: run } }));
+    const f: LuaFunction = (state) => {
+      this.#copiedBytes = 0;
+      return run(state);
+    };
+    return this.#insert(new WebAssembly.Instance(FUNCTION_ADAPTER, { e: { f } }));
   }
 
   #insert(instance: WebAssembly.Instance): number {
@@ -213,14 +250,10 @@ export class Interpreter {
     return index;
   }
 
-  /** A function for {@linkcode hook}. */
-  addHook(run: (state: LuaState) => void): number {
-    return this.#insert(new WebAssembly.Instance(adapterOf(2, 0), { e: { f: run } }));
-  }
-
-  /** Has a function run after each `count` steps; 0 ends that. */
-  hook(state: LuaState, hook: number, count: number): void {
-    this.#native("lua_sethook")(state, hook, count === 0 ? 0 : COUNT_HOOK, count);
+  /** Returns the C function at `at`, for a wrapper to call within its own Lua frame. */
+  cFunctionAt(state: LuaState, at: number): LuaFunction {
+    const index = this.#native("lua_tocfunction")(state, at);
+    return this.#exports.__indirect_function_table.get(index) as LuaFunction;
   }
 
   /** Compiles a text and pushes the function, or why it is none; says which. */
@@ -236,7 +269,10 @@ export class Interpreter {
 
   /** Calls the function below its arguments; pushes its results, or what was raised; says which. */
   call(state: LuaState, argumentCount: number, resultCount: number, handlerAt = 0): boolean {
-    return this.#native("lua_pcall")(state, argumentCount, resultCount, handlerAt) === 0;
+    this.#isCalling = true;
+    const status = this.#native("lua_pcall")(state, argumentCount, resultCount, handlerAt);
+    this.#isCalling = false;
+    return status === 0;
   }
 
   /** Raises what was pushed last. Throws. */
@@ -380,18 +416,29 @@ export class Interpreter {
     return this.#native("lua_toboolean")(state, at) !== 0;
   }
 
-  /** Of a string. */
-  stringAt(state: LuaState, at: number): string {
-    return this.#textFrom(this.#often.text(state, at, this.#length));
+  /** Returns the length of the string at `at`. */
+  lengthAt(state: LuaState, at: number): number {
+    return this.#often.length(state, at);
   }
 
-  #textFrom(start: number): string {
-    return latin1FromRange(this.#memory(), start, start + this.#read32(this.#length));
+  /** Returns a copy of the string at `at`. */
+  stringAt(state: LuaState, at: number): string {
+    return this.#copyText(this.#often.text(state, at, this.#length));
+  }
+
+  #copyText(start: number): string {
+    const length = this.#read32(this.#length);
+    // A table can refer to one string any number of times, and each copy takes memory of its own.
+    if (this.#isCalling && (this.#copiedBytes += length) > REDIS_SCRIPT_MEMORY_BYTES_MAX) {
+      throw new LimitExceeded("memory");
+    }
+    this.charge(length / BYTES_PER_FUEL);
+    return latin1FromRange(this.#memory(), start, start + length);
   }
 
   /** An argument that has to be a text, or a number. Raises an error. */
   checkString(state: LuaState, at: number): string {
-    return this.#textFrom(this.#native("luaL_checklstring")(state, at, this.#length));
+    return this.#copyText(this.#native("luaL_checklstring")(state, at, this.#length));
   }
 
   /** An argument that has to be a number, or the text of one. Raises an error. */
@@ -399,9 +446,9 @@ export class Interpreter {
     return this.#native("luaL_checknumber")(state, at);
   }
 
-  /** The same without its fraction. */
+  /** The same, cast to a 64-bit `lua_Integer`. */
   checkInteger(state: LuaState, at: number): number {
-    return this.#native("luaL_checkinteger")(state, at);
+    return Number(toInt64(this.checkNumber(state, at)));
   }
 
   /** Keeps what was pushed last, and gives it a number. */

@@ -1,5 +1,6 @@
 // cjson for scripts: Lua's tables as JSON documents, and back. Source: its manual; errors and limits are those of Redis.
 
+import { REDIS_SCRIPT_MEMORY_BYTES_MAX } from "../../base/limits.ts";
 import {
   type Interpreter,
   type LuaFunction,
@@ -8,9 +9,9 @@ import {
   UPVALUE,
 } from "./interpreter.ts";
 import { type JsonSettings, readJson } from "./json_reader.ts";
-import { generalText } from "./numbers.ts";
+import { LimitExceeded } from "./limits.ts";
+import { generalText, INT32_MAX, toInt32 } from "./numbers.ts";
 
-const INT_MAX = 2 ** 31 - 1;
 /** Libraries with settings of their own that one script can make. */
 const LIBRARIES_MAX = 1000;
 
@@ -82,7 +83,7 @@ export class JsonLibraries {
     const integer = (state: LuaState, at: number, now: number, least: number, most: number) => {
       let value = now;
       if (lua.typeAt(state, at) !== LuaType.Nil) {
-        value = lua.checkInteger(state, at);
+        value = toInt32(lua.checkNumber(state, at));
         if (value < least || value > most) {
           lua.argumentError(state, 1, `expected integer between ${least} and ${most}`);
         }
@@ -109,8 +110,9 @@ export class JsonLibraries {
     return {
       encode: (state) => {
         checkOne(state);
-        const text = encodeJson(lua, state, settingsOf(state), 0);
-        lua.pushString(state, text);
+        const output = new Output();
+        encodeJson(lua, state, settingsOf(state), 0, output);
+        lua.pushString(state, output.text());
         return 1;
       },
       decode: (state) => {
@@ -127,14 +129,14 @@ export class JsonLibraries {
       },
       encode_sparse_array: setting(3, ({ sparse }, state) => {
         sparse.convert = flag(state, sparse.convert);
-        sparse.ratio = integer(state, 2, sparse.ratio, 0, INT_MAX);
-        sparse.safe = integer(state, 3, sparse.safe, 0, INT_MAX);
+        sparse.ratio = integer(state, 2, sparse.ratio, 0, INT32_MAX);
+        sparse.safe = integer(state, 3, sparse.safe, 0, INT32_MAX);
       }),
       encode_max_depth: setting(1, (settings, state) => {
-        settings.encodeDepthMax = integer(state, 1, settings.encodeDepthMax, 1, INT_MAX);
+        settings.encodeDepthMax = integer(state, 1, settings.encodeDepthMax, 1, INT32_MAX);
       }),
       decode_max_depth: setting(1, (settings, state) => {
-        settings.decodeDepthMax = integer(state, 1, settings.decodeDepthMax, 1, INT_MAX);
+        settings.decodeDepthMax = integer(state, 1, settings.decodeDepthMax, 1, INT32_MAX);
       }),
       encode_number_precision: setting(1, (settings, state) => {
         settings.precision = integer(state, 1, settings.precision, 1, 14);
@@ -183,29 +185,60 @@ function numberText(
     : refuse(lua, state, at, "must not be NaN or Inf");
 }
 
-function quoted(text: string): string {
-  return JSON.stringify(text).replaceAll("/", "\\/").replaceAll("\x7f", "\\u007f");
+/** The number of parts that are joined at a time, and of characters that are escaped at a time. */
+const BATCH_SIZE = 8192;
+
+/** A document under construction, which must fit the interpreter's memory. */
+class Output {
+  #joined = "";
+  #parts: string[] = [];
+  #length = 0;
+
+  write(part: string): void {
+    if ((this.#length += part.length) > REDIS_SCRIPT_MEMORY_BYTES_MAX) {
+      throw new LimitExceeded("memory");
+    }
+    if (this.#parts.push(part) < BATCH_SIZE) return;
+    this.#joined = this.text();
+    this.#parts = [];
+  }
+
+  text(): string {
+    return this.#joined + this.#parts.join("");
+  }
 }
 
-/** The document for the value at the top of the stack. */
+function encodeString(lua: Interpreter, text: string, output: Output): void {
+  output.write('"');
+  for (let at = 0; at < text.length; at += BATCH_SIZE) {
+    const escaped = JSON.stringify(text.slice(at, at + BATCH_SIZE)).slice(1, -1)
+      .replaceAll("/", "\\/").replaceAll("\x7f", "\\u007f");
+    lua.charge(escaped.length);
+    output.write(escaped);
+  }
+  output.write('"');
+}
+
+/** Writes the value at the top of the stack. */
 function encodeJson(
   lua: Interpreter,
   state: LuaState,
   settings: JsonSettings,
   depth: number,
-): string {
+  output: Output,
+): void {
   switch (lua.typeAt(state, -1)) {
     case LuaType.String:
-      return quoted(lua.stringAt(state, -1));
+      return encodeString(lua, lua.stringAt(state, -1), output);
     case LuaType.Number:
-      return numberText(lua, state, -1, settings);
+      return output.write(numberText(lua, state, -1, settings));
     case LuaType.Boolean:
-      return String(lua.booleanAt(state, -1));
+      return output.write(String(lua.booleanAt(state, -1)));
     case LuaType.Nil:
     case LuaType.LightUserdata:
-      return "null";
+      return output.write("null");
     case LuaType.Table:
-      return encodeTable(lua, state, settings, depth + 1);
+      return encodeTable(lua, state, settings, depth + 1, output);
     default:
       return refuse(lua, state, -1, "type not supported");
   }
@@ -216,33 +249,34 @@ function encodeTable(
   state: LuaState,
   settings: JsonSettings,
   depth: number,
-): string {
+  output: Output,
+): void {
   if (depth > settings.encodeDepthMax || !lua.reserve(state, 4)) {
     lua.fail(state, `Cannot serialise, excessive nesting (${depth})`);
   }
   const length = listLength(lua, state, settings);
+  output.write(length > 0 ? "[" : "{");
   if (length > 0) {
-    const items: string[] = [];
     for (let index = 1; index <= length; index++) {
+      if (index > 1) output.write(",");
       lua.element(state, -1, index);
-      items.push(encodeJson(lua, state, settings, depth));
+      encodeJson(lua, state, settings, depth, output);
       lua.setTop(state, -2);
     }
-    return `[${items.join()}]`;
+    return output.write("]");
   }
-  const members: string[] = [];
   lua.pushNil(state);
-  while (lua.next(state, -2)) {
+  for (let isFirst = true; lua.next(state, -2); isFirst = false) {
+    if (!isFirst) output.write(",");
     const type = lua.typeAt(state, -2);
-    const name = type === LuaType.String
-      ? quoted(lua.stringAt(state, -2))
-      : type === LuaType.Number
-      ? `"${numberText(lua, state, -2, settings)}"`
-      : refuse(lua, state, -2, "table key must be a number or string");
-    members.push(`${name}:${encodeJson(lua, state, settings, depth)}`);
+    if (type === LuaType.String) encodeString(lua, lua.stringAt(state, -2), output);
+    else if (type === LuaType.Number) output.write(`"${numberText(lua, state, -2, settings)}"`);
+    else refuse(lua, state, -2, "table key must be a number or string");
+    output.write(":");
+    encodeJson(lua, state, settings, depth, output);
     lua.setTop(state, -2);
   }
-  return `{${members.join()}}`;
+  output.write("}");
 }
 
 /** 0 if the table is no list: it is empty, or has other keys than 1, 2, 3 … */

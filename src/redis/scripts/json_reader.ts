@@ -165,6 +165,7 @@ class Reader {
     let text = "";
     this.#at++;
     for (;;) {
+      this.#lua.charge(1);
       text += this.#take(PLAIN_TEXT);
       const sign = this.#document[this.#at] ?? "\0";
       if (sign === "\0") return this.#fault("unexpected end of string");

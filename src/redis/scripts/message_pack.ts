@@ -4,6 +4,7 @@
 import { bytesFromLatin1, latin1FromBytes } from "../../base/bytes.ts";
 import { BytesReader, BytesWriter, CodecError } from "../../base/codec.ts";
 import { type Interpreter, type LuaFunction, type LuaState, LuaType } from "./interpreter.ts";
+import { toInt32 } from "./numbers.ts";
 
 /** Tables within tables that are written; what lies deeper is nil, as in Redis. */
 const DEPTH_MAX = 16;
@@ -66,7 +67,7 @@ function packLength(writer: BytesWriter, length: number, tag16: number): void {
 }
 
 function packNumber(writer: BytesWriter, value: number): void {
-  if (!Number.isInteger(value) || Math.abs(value) >= 2 ** 63) {
+  if (!Number.isInteger(value) || value >= 2 ** 63 || value < -(2 ** 63)) {
     if (Math.fround(value) !== value) return void writer.u8(Tag.Float64).f64(value);
     return void writer.u8(Tag.Float32).u32(new Uint32Array(Float32Array.of(value).buffer)[0]);
   }
@@ -233,6 +234,6 @@ export function packLibrary(lua: Interpreter): Record<string, LuaFunction> {
     },
     unpack: (state) => unpackValues(lua, state, lua.checkString(state, 1)).count,
     unpack_one: (state) => unpackSome(state, 1, 2),
-    unpack_limit: (state) => unpackSome(state, lua.checkInteger(state, 2), 3),
+    unpack_limit: (state) => unpackSome(state, toInt32(lua.checkNumber(state, 2)), 3),
   };
 }

@@ -1,4 +1,22 @@
-// Numbers as C writes them, which scripts and their libraries rely on.
+// Numbers as C converts and writes them, which scripts and their libraries rely on.
+
+export const INT32_MAX = 2 ** 31 - 1;
+
+/** Casts to a 64-bit `long`. As on x86-64, a value outside its range becomes the lowest one. */
+export function toInt64(value: number): bigint {
+  return Math.abs(value) < 2 ** 63 ? BigInt(Math.trunc(value)) : -(2n ** 63n);
+}
+
+/** Casts to a 64-bit `unsigned long`, as on x86-64. */
+export function toUint64(value: number): bigint {
+  if (value >= 2 ** 63) return value < 2 ** 64 ? BigInt(value) : 0n;
+  return BigInt.asUintN(64, toInt64(value));
+}
+
+/** Casts to a 64-bit `long` and then to `int`, as Lua's `luaL_checkint` does. */
+export function toInt32(value: number): number {
+  return Math.abs(value) < 2 ** 63 ? value | 0 : 0;
+}
 
 /** Of a number, whether it is halfway between two shorter ones shows by then. */
 const EXACT_DIGITS = 100;

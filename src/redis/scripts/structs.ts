@@ -2,6 +2,7 @@
 
 import { bytesFromLatin1, latin1FromBytes } from "../../base/bytes.ts";
 import { type Interpreter, type LuaFunction, type LuaState, LuaType } from "./interpreter.ts";
+import { toUint64 } from "./numbers.ts";
 
 const SIZES: Readonly<Record<string, number>> = {
   b: 1,
@@ -10,6 +11,7 @@ const SIZES: Readonly<Record<string, number>> = {
   H: 2,
   l: 8,
   L: 8,
+  T: 8,
   f: 4,
   d: 8,
   x: 1,
@@ -79,6 +81,7 @@ class Layout {
   /** The next field, which begins at `offset` if it needs no padding. */
   next(offset: number): Field | undefined {
     while (this.#at < this.#letters.length) {
+      this.#lua.charge(1);
       const kind = this.#letters[this.#at++];
       if (kind === "<" || kind === ">") this.#isLittle = kind === "<";
       else if (kind === "!") this.#align();
@@ -105,7 +108,7 @@ function numberBytes(value: number, { kind, sizeBytes, isLittle }: Field): strin
   if (kind === "f") view.setFloat32(0, value, isLittle);
   else if (kind === "d") view.setFloat64(0, value, isLittle);
   else {
-    const whole = BigInt.asUintN(64, BigInt(Number.isFinite(value) ? Math.trunc(value) : 0));
+    const whole = toUint64(value);
     for (let i = 0; i < Math.min(sizeBytes, 8); i++) {
       bytes[isLittle ? i : sizeBytes - 1 - i] = Number(whole >> BigInt(8 * i) & 0xffn);
     }
@@ -148,7 +151,9 @@ export function structLibrary(lua: Interpreter): Record<string, LuaFunction> {
       const layout = new Layout(lua, state);
       const data = lua.checkString(state, 2);
       let offset = (lua.top(state) < 3 ? 1 : lua.checkInteger(state, 3)) - 1;
-      if (offset < 0) lua.argumentError(state, 3, "offset must be 1 or greater");
+      if (offset === -1) lua.argumentError(state, 3, "offset must be 1 or greater");
+      // C converts a negative offset to a large unsigned one.
+      if (offset < 0) offset += 2 ** 64;
       lua.setTop(state, 2);
       const checkEnd = (end: number) => {
         if (end > data.length) lua.argumentError(state, 2, "data string too short");

@@ -1,6 +1,8 @@
 // Values between Lua and the protocol, as Redis documents it: https://redis.io/docs/latest/develop/programmability/lua-api/
 
 import { assert } from "../../base/assert.ts";
+import { REDIS_REPLY_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import { OverBudget, REPLY_TOO_LARGE } from "../budget.ts";
 import type { RespVersion } from "../protocol/reply.ts";
 import {
   DoubleReply,
@@ -18,10 +20,8 @@ import {
   WrittenReply,
 } from "../protocol/reply.ts";
 import { type Interpreter, type LuaState, LuaType } from "./interpreter.ts";
-import { generalText } from "./numbers.ts";
+import { generalText, toInt64 } from "./numbers.ts";
 
-const INT64_MIN = -(2n ** 63n);
-const INT64_MAX = 2n ** 63n - 1n;
 /** Digits that tell all numbers apart. */
 const ARGUMENT_DIGITS = 17;
 /** Values on the stack that one step into a table needs. */
@@ -30,10 +30,7 @@ const STEP = 4;
 /** A number as Lua has it becomes whole. What 64 bits can't hold is the lowest number, as processors have it. */
 function integerOf(value: number): number | bigint {
   const whole = Math.trunc(value);
-  if (Number.isSafeInteger(whole)) return whole === 0 ? 0 : whole;
-  if (!Number.isFinite(whole)) return INT64_MIN;
-  const exact = BigInt(whole);
-  return exact > INT64_MAX || exact < INT64_MIN ? INT64_MIN : exact;
+  return Number.isSafeInteger(whole) ? whole + 0 : toInt64(whole);
 }
 
 /** A number as an argument of a command. */
@@ -116,73 +113,108 @@ function doubleOf({ text }: DoubleReply): number {
 /** Tables with one of these fields stand for more than a list. */
 const MARKS = ["err", "ok", "double", "map", "set", "verbatim_string", "big_number"] as const;
 
-/** What a script returned, at the top of the stack, as a reply. */
+/** The least that a value adds to an encoded reply besides its text. */
+const VALUE_OVERHEAD_BYTES = 3;
+
+/**
+ * Converts what a script returned, at the top of the stack, to a reply. Throws OverBudget as soon
+ * as the reply is too large: tables can refer to one string or table any number of times.
+ */
 export function replyAt(lua: Interpreter, state: LuaState): Reply {
-  switch (lua.typeAt(state, -1)) {
-    case LuaType.String:
-      return lua.stringAt(state, -1);
-    case LuaType.Number:
-      return integerOf(lua.numberAt(state, -1));
-    case LuaType.Boolean:
-      return lua.booleanAt(state, -1) ? 1 : null;
-    case LuaType.Table:
-      return tableReply(lua, state);
-    default:
-      return null;
-  }
+  return new ReplyReader(lua, state).read();
 }
 
-function tableReply(lua: Interpreter, state: LuaState): Reply {
-  if (!lua.reserve(state, STEP)) return new ErrorReply("ERR reached lua stack limit");
-  for (const mark of MARKS) {
-    lua.field(state, -1, mark);
-    const marked = markedReply(lua, state, mark);
-    lua.setTop(state, -2);
-    if (marked !== undefined) return marked;
-  }
-  const items: Reply[] = [];
-  for (let index = 1;; index++) {
-    lua.element(state, -1, index);
-    const isEnd = lua.typeAt(state, -1) === LuaType.Nil;
-    if (!isEnd) items.push(replyAt(lua, state));
-    lua.setTop(state, -2);
-    if (isEnd) return items;
-  }
-}
+class ReplyReader {
+  readonly #lua: Interpreter;
+  readonly #state: LuaState;
+  #sizeBytes = 0;
 
-/** The reply that a field, at the top of the stack, gives its table; undefined if it is not of the right type. */
-function markedReply(
-  lua: Interpreter,
-  state: LuaState,
-  mark: (typeof MARKS)[number],
-): Reply | undefined {
-  const type = lua.typeAt(state, -1);
-  if (type === LuaType.String && mark === "err") {
-    return new ErrorReply(lua.stringAt(state, -1).replace(/^-/, ""));
+  constructor(lua: Interpreter, state: LuaState) {
+    this.#lua = lua;
+    this.#state = state;
   }
-  if (type === LuaType.String && mark === "ok") {
-    return new Status(lua.stringAt(state, -1).replace(/[\r\n]/g, " "));
+
+  #count(sizeBytes: number): void {
+    this.#sizeBytes += sizeBytes;
+    if (this.#sizeBytes > REDIS_REPLY_SIZE_BYTES_MAX) throw new OverBudget(REPLY_TOO_LARGE);
   }
-  if (type === LuaType.String && mark === "big_number") return lua.stringAt(state, -1);
-  if (type === LuaType.Number && mark === "double") {
-    return new DoubleReply(textOfNumber(lua.numberAt(state, -1)));
+
+  #readString(): string {
+    this.#count(this.#lua.lengthAt(this.#state, -1));
+    return this.#lua.stringAt(this.#state, -1);
   }
-  if (type !== LuaType.Table) return undefined;
-  if (mark === "verbatim_string") {
-    lua.field(state, -1, "string");
-    const text = lua.typeAt(state, -1) === LuaType.String ? lua.stringAt(state, -1) : undefined;
-    lua.setTop(state, -2);
-    return text === undefined ? undefined : new TextReply(text);
+
+  /** Converts the value at the top of the stack. */
+  read(): Reply {
+    const lua = this.#lua;
+    const state = this.#state;
+    this.#count(VALUE_OVERHEAD_BYTES);
+    switch (lua.typeAt(state, -1)) {
+      case LuaType.String:
+        return this.#readString();
+      case LuaType.Number:
+        return integerOf(lua.numberAt(state, -1));
+      case LuaType.Boolean:
+        return lua.booleanAt(state, -1) ? 1 : null;
+      case LuaType.Table:
+        return this.#readTable();
+      default:
+        return null;
+    }
   }
-  if (mark !== "map" && mark !== "set") return undefined;
-  const pairs: [Reply, Reply][] = [];
-  lua.pushNil(state);
-  while (lua.next(state, -2)) {
-    const value = replyAt(lua, state);
-    lua.setTop(state, -2);
-    lua.pushCopy(state, -1);
-    pairs.push([replyAt(lua, state), value]);
-    lua.setTop(state, -2);
+
+  #readTable(): Reply {
+    const lua = this.#lua;
+    const state = this.#state;
+    if (!lua.reserve(state, STEP)) return new ErrorReply("ERR reached lua stack limit");
+    for (const mark of MARKS) {
+      lua.field(state, -1, mark);
+      const marked = this.#readMarked(mark);
+      lua.setTop(state, -2);
+      if (marked !== undefined) return marked;
+    }
+    const items: Reply[] = [];
+    for (let index = 1;; index++) {
+      lua.element(state, -1, index);
+      const isEnd = lua.typeAt(state, -1) === LuaType.Nil;
+      if (!isEnd) items.push(this.read());
+      lua.setTop(state, -2);
+      if (isEnd) return items;
+    }
   }
-  return mark === "map" ? new MapReply(pairs) : new SetReply(pairs.map(([member]) => member));
+
+  /** The reply that a field, at the top of the stack, gives its table; undefined if it is not of the right type. */
+  #readMarked(mark: (typeof MARKS)[number]): Reply | undefined {
+    const lua = this.#lua;
+    const state = this.#state;
+    const type = lua.typeAt(state, -1);
+    if (type === LuaType.String && mark === "err") {
+      return new ErrorReply(this.#readString().replace(/^-/, ""));
+    }
+    if (type === LuaType.String && mark === "ok") {
+      return new Status(this.#readString().replace(/[\r\n]/g, " "));
+    }
+    if (type === LuaType.String && mark === "big_number") return this.#readString();
+    if (type === LuaType.Number && mark === "double") {
+      return new DoubleReply(textOfNumber(lua.numberAt(state, -1)));
+    }
+    if (type !== LuaType.Table) return undefined;
+    if (mark === "verbatim_string") {
+      lua.field(state, -1, "string");
+      const text = lua.typeAt(state, -1) === LuaType.String ? this.#readString() : undefined;
+      lua.setTop(state, -2);
+      return text === undefined ? undefined : new TextReply(text);
+    }
+    if (mark !== "map" && mark !== "set") return undefined;
+    const pairs: [Reply, Reply][] = [];
+    lua.pushNil(state);
+    while (lua.next(state, -2)) {
+      const value = this.read();
+      lua.setTop(state, -2);
+      lua.pushCopy(state, -1);
+      pairs.push([this.read(), value]);
+      lua.setTop(state, -2);
+    }
+    return mark === "map" ? new MapReply(pairs) : new SetReply(pairs.map(([member]) => member));
+  }
 }

@@ -84,7 +84,7 @@ export function countedKeys(words: readonly string[], at: number): readonly Key[
 /** The same without an error: none if the number is missing or wrong. */
 export function countedKeysIfAny(words: readonly string[], at: number): readonly Key[] {
   const count = /^\d{1,9}$/.test(words[at]) ? Number(words[at]) : 0;
-  return words.slice(at + 1, at + 1 + count);
+  return at + count < words.length ? words.slice(at + 1, at + 1 + count) : [];
 }
 
 /** The number after the only option that there may be; undefined without it. Throws CommandError. */

@@ -1,0 +1,54 @@
+// How the time and memory limits of scripts are measured and reported. The numbers are defined in
+// base/limits.ts.
+
+import { REDIS_SCRIPT_MEMORY_BYTES_MAX, REDIS_SCRIPT_MS_MAX } from "../../base/limits.ts";
+import type { Clock } from "../../platform/ports.ts";
+
+const DESCRIPTIONS = {
+  time: `the time limit of ${REDIS_SCRIPT_MS_MAX} ms`,
+  memory: `the memory limit of ${REDIS_SCRIPT_MEMORY_BYTES_MAX / 1024 ** 2} MiB`,
+  nesting: "the nesting limit of the interpreter's stack",
+} as const;
+
+/** Ends a script that exceeded a limit. Lua's `pcall` cannot catch it. The message is the reply. */
+export class LimitExceeded extends Error {
+  constructor(limit: keyof typeof DESCRIPTIONS) {
+    super(`ERR the script exceeded ${DESCRIPTIONS[limit]}; nothing was done`);
+  }
+}
+
+export interface DeadlineOptions {
+  readonly clock: Clock;
+  /** The CPU time that the process has used, if the platform reports it. */
+  cpuSeconds?(): number | undefined;
+}
+
+/**
+ * The time limit of a script, counted from construction.
+ *
+ * Both the elapsed time and the process's CPU time must reach the limit, so that a short script
+ * does not fail because the process was paused or the machine is overloaded.
+ */
+export class Deadline {
+  readonly #options: DeadlineOptions;
+  readonly #startCpuSeconds: number | undefined;
+  /** The earliest time at which the limit can be reached. */
+  #dueMs: number;
+
+  constructor(options: DeadlineOptions) {
+    this.#options = options;
+    this.#startCpuSeconds = options.cpuSeconds?.();
+    this.#dueMs = options.clock.monotonicMs() + REDIS_SCRIPT_MS_MAX;
+  }
+
+  /** Throws {@linkcode LimitExceeded} if the limit is reached. */
+  check(): void {
+    const nowMs = this.#options.clock.monotonicMs();
+    if (nowMs < this.#dueMs) return;
+    const leftMs = this.#startCpuSeconds === undefined
+      ? 0
+      : REDIS_SCRIPT_MS_MAX - 1000 * (this.#options.cpuSeconds!()! - this.#startCpuSeconds);
+    if (leftMs <= 0) throw new LimitExceeded("time");
+    this.#dueMs = nowMs + leftMs;
+  }
+}

@@ -96,8 +96,9 @@ function move({ words: [, from, to, member] }: Call): Edit {
       if (!source.has(member)) return 0;
       if (from === to) return 1;
       source.delete(member);
-      target.add(member);
       structures.changed(from);
+      if (target.has(member)) return 1;
+      target.add(member);
       structures.changed(to);
       return 1;
     },

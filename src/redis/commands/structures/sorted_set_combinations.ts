@@ -55,16 +55,12 @@ const difference: Combine = ([first, ...others]) =>
   new Map([...first].filter(([member]) => !others.some((one) => one.has(member))));
 
 function scoresOf(structures: Structures, key: Key, weight: number): Scores {
-  let members: (readonly [string, number])[];
-  try {
-    const sorted = structures.find(key, "zset");
-    members = sorted?.slice(0, sorted.size).map(({ member, score }) => [member, score] as const) ??
-      [];
-  } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
-    members = Array.from(structures.find(key, "set") ?? [], (member) => [member, 1] as const);
+  if (structures.heldBy(key) === "set") {
+    return new Map(Array.from(structures.find(key, "set")!, (member) => [member, weight]));
   }
-  return new Map(members.map(([member, score]) => [member, score * weight]));
+  const sorted = structures.find(key, "zset");
+  const members = sorted?.slice(0, sorted.size) ?? [];
+  return new Map(members.map(({ member, score }) => [member, score * weight]));
 }
 
 interface CombinationOptions {
@@ -153,7 +149,10 @@ const READS = ["readonly", "movablekeys"] as const;
 const WRITES = ["write", "denyoom", "movablekeys"] as const;
 
 function keysAt(at: number): (words: readonly string[]) => readonly Key[] {
-  return (words) => [...words.slice(1, at), ...countedKeysIfAny(words, at)];
+  return (words) => {
+    const sources = countedKeysIfAny(words, at);
+    return sources.length === 0 ? [] : [...words.slice(1, at), ...sources];
+  };
 }
 
 const reads = { arity: -3, flags: READS, since: "6.2.0", keysOf: keysAt(1) } as const;

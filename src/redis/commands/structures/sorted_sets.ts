@@ -112,9 +112,10 @@ function increment(call: Call): Edit {
   const [, , by, member] = call.words;
   const amount = scoreOf(by);
   return changing("zset", (set) => {
-    const sum = sumOf(set.score(member) ?? 0, amount);
-    set.set(member, sum);
-    return { reply: scoreReply(sum), did: true };
+    const before = set.score(member);
+    const sum = sumOf(before ?? 0, amount);
+    if (sum !== before) set.set(member, sum);
+    return { reply: scoreReply(sum), did: sum !== before };
   })(call);
 }
 

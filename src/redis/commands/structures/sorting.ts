@@ -176,12 +176,18 @@ function sort({ client, words, database = 0 }: Call, mayStore: boolean): Edit {
   };
 }
 
-/** The key after STORE is one, too. */
+/** The number of arguments of the options that have any. */
+const ARGUMENT_COUNTS: Readonly<Record<string, number>> = { BY: 1, GET: 1, LIMIT: 2, STORE: 1 };
+
+/** Returns the source and the key after the last STORE. A pattern may read "store" too. */
 function keysOf(words: readonly string[]): readonly Key[] {
-  for (let i = words.length - 2; i > 1; i--) {
-    if (words[i].toUpperCase() === "STORE") return [words[1], words[i + 1]];
+  let into: Key | undefined;
+  for (let at = 2; at < words.length - 1; at++) {
+    const option = words[at].toUpperCase();
+    if (option === "STORE") into = words[at + 1];
+    at += ARGUMENT_COUNTS[option] ?? 0;
   }
-  return [words[1]];
+  return into === undefined ? [words[1]] : [words[1], into];
 }
 
 export const SORTING_COMMANDS: readonly Command[] = [

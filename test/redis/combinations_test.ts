@@ -1,0 +1,31 @@
+// Commands that combine sets and sorted sets, at the limit of what one command reads.
+
+import { assertEquals } from "@std/assert";
+import { REDIS_ITEMS_READ_MAX } from "../../src/base/limits.ts";
+import { replies } from "./client.ts";
+import { TestDoor } from "./harness.ts";
+
+Deno.test("combining a sorted set that is too large reports the limit, not a wrong type", async () => {
+  await using test = await TestDoor.open();
+  const client = await test.client();
+  for (let from = 0; from <= REDIS_ITEMS_READ_MAX; from += 5000) {
+    const members = Array.from({ length: 5000 }, (_, i) => [from + i, `m${from + i}`]);
+    await client.call("ZADD", "large", ...members.flat());
+  }
+  const [limit] = await replies(client, "ZRANGE large 0 -1");
+  assertEquals(String(limit).includes(String(REDIS_ITEMS_READ_MAX)), true, String(limit));
+  for (
+    const command of ["ZINTER", "ZUNION", "ZDIFF", "ZINTERCARD"]
+      .concat("ZINTERSTORE into", "ZUNIONSTORE into", "ZDIFFSTORE into")
+  ) assertEquals(await replies(client, `${command} 2 large large`), [limit], command);
+});
+
+Deno.test("SMOVE does not touch a destination that already has the member", async () => {
+  await using test = await TestDoor.open();
+  const client = await test.client();
+  await replies(client, "SADD from a b", "SADD to a", "WATCH to");
+  assertEquals(
+    await replies(client, "SMOVE from to a", "MULTI", "SMEMBERS from", "EXEC"),
+    [1, "OK", "QUEUED", [["b"]]],
+  );
+});

@@ -22,6 +22,8 @@ interface RedisPorts {
   readonly strict: Address;
   /** The address of the second one that such clients are given. */
   readonly advertise: Address;
+  /** The address of the plain port that Sentinel clients are given; by default the bound one. */
+  readonly advertisePlain?: Address;
 }
 
 export interface NodeConfig {

@@ -31,7 +31,8 @@ export function clusterIdOf(nodeId: NodeId): string {
   return nodeId.padEnd(40, "0").slice(0, 40);
 }
 
-function parted(address: Address): { host: string; port: number } {
+/** Splits an address into its port and its host, without the brackets of IPv6. */
+export function parseAddress(address: Address): { host: string; port: number } {
   const colon = address.lastIndexOf(":");
   const host = address.slice(0, colon).replace(/^\[|\]$/g, "");
   return { host, port: Number(address.slice(colon + 1)) };
@@ -93,7 +94,7 @@ export class Directory {
         .map(([start, end]) => [start, end - 1] as const)
         .sort(([a], [b]) => a - b);
       const id = clusterIdOf(nodeId);
-      return [{ nodeId, id, ...parted(address), isReachable: reachable, slots }];
+      return [{ nodeId, id, ...parseAddress(address), isReachable: reachable, slots }];
     });
   }
 

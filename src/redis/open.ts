@@ -8,6 +8,8 @@ export interface Ports {
   readonly strict: Address;
   /** The strict port's address, as clients of clusters are told it. */
   readonly advertise: Address;
+  /** The address of the plain port that Sentinel clients are given; by default the bound one. */
+  readonly advertisePlain?: Address;
 }
 
 export interface OpenDoor {
@@ -35,6 +37,7 @@ export async function openDoor(options: DoorOptions, ports: Ports): Promise<Open
   };
   const address = await bind(ports.plain, false);
   if (address === undefined) return undefined;
+  door.advertisedAddress = ports.advertisePlain ?? address;
   const strict = await bind(ports.strict, true);
   // Without a strict port the plain one has to do: it serves every key.
   const announced = strict === undefined ? address : ports.advertise;

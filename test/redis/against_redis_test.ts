@@ -23,6 +23,10 @@ const REQUESTS_BY_FAMILY = `
   setbit K B 0|1|1   getbit K B   bitcount K   bitcount K N N |bit|byte   bitpos K 0|1   bitpos K 0|1 N
   bitpos K 0|1 N N |bit   bitop and|or|xor K K K   bitop not K K   lcs K K |len   lcs K K idx |withmatchlen
 
+  bitfield K get u3|i5|u16|i33 B|#N   bitfield K set u3|i5|u8|i40 B|#1 N|200|-200   bitfield K incrby u2|i3|i17 B N get u8 0
+  bitfield K overflow sat|fail|wrap|x set|incrby u2|i2|u7 B N incrby i4 B N   bitfield K |get |u64|i0|i8
+  bitfield_ro K get u4|i9|x B   bitfield_ro K overflow|set sat|u1 |0 |1
+
   copy K K |replace   expire K 1000   persist K   getex K |persist
 
   hset K M V M V   hset K M V M   hmset K M V   hsetnx K M V   hget K M   hmget K M M   ~hgetall K   ~hkeys K   ~hvals K
@@ -93,6 +97,14 @@ function requestOf(template: string, random: SeededRandom): string[] {
     return choice === "" ? [] : [fill(choice, random)];
   });
 }
+
+/** Lua expressions for numbers around the limits of 32 and 64 bits. */
+const WIDE_NUMBERS = [
+  ...["2^31 - 1", "2^31", "-2^31", "-2^31 - 1", "-1", "2^32 + 2", "-2^32 - 2", "1700000000000.9"],
+  ...["'1700000000000'", "2^53", "-2^63"],
+  // C leaves the conversion of these undefined, and other processors give other results.
+  ...Deno.build.arch === "x86_64" ? ["2^63", "2^63 + 2^40", "2^64", "1/0", "-1/0"] : [],
+];
 
 /** Each gets two keys and two values. */
 const SCRIPTS = [
@@ -254,6 +266,42 @@ const SCRIPTS = [
     "'f', struct.pack('f', 0.5)",
     "'>d', struct.pack('>d', 0.1)",
   ].map((given) => `local t = {struct.unpack(${given})} t[1] = tostring(t[1]) return t`),
+  ...WIDE_NUMBERS.flatMap((n) => [
+    `return ('%d|%i|%u|%o|%x|%X|%%|%5.1f|%s'):format(${n}, ${n}, ${n}, ${n}, ${n}, ${n}, 2^40, 2^40)`,
+    `return ('%025d|%-25d|%+d|% d|%+030.22d|%#x|%#030X|%#o|%-#30.25o|%+u'):format(${
+      Array(10).fill(n)
+    })`,
+    `return {('abc'):sub(${n}), ('abc'):sub(1, ${n}), ('abc'):byte(1, ${n})}`,
+    `return {('abc'):find('', ${n}), ('abc'):match('.?', ${n}), ('aaaa'):gsub('a', 'b', ${n})}`,
+    `return {struct.pack('lLTi', ${n}, ${n}, ${n}, ${n}), cmsgpack.pack(tonumber(${n}))}`,
+    `return struct.unpack('b', 'abc', ${n})`,
+    `return (pcall(cmsgpack.unpack_one, 'abcd', ${n})) and {cmsgpack.unpack_one('abcd', ${n})}`,
+    `return cjson.new().encode_max_depth(${n})`,
+  ]),
+  ...[
+    "('%d %d'):format(2^40)",
+    "('%d %y'):format(2^40, 2^40)",
+    "('%100d'):format(2^40)",
+    "('%------d'):format(2^40)",
+    "('%d %d'):format({}, 2^40)",
+    "('%c|%.0d|%#.0o|%#x'):format(2^32 + 65, -0.5, -0.5, -0.5)",
+    "('x'):rep(2^32 + 2), string.char(2^32 + 65), math.ldexp(1, 2^32 + 3), select(2^32 + 2, 1, 2)",
+    "unpack({1, 2, 3}, 2^32 + 2, 2^32 + 3)",
+    "table.concat({1, 2, 3}, '', 2^32 + 2, 2^32 + 3), table.remove({1, 2, 3}, 2^32 + 1)",
+    "(function(t) table.insert(t, 2^40) table.insert(t, 2^32 + 1, 2^41) return t end)({}), 1",
+    "math.random(1e10) > 0, math.random(2^32 + 5, 2^32 + 5), math.randomseed(1700000000000)",
+    "math.random(2^40)",
+    "pcall(error, 'x', 2^32)",
+    "tonumber('7', 2^32 + 8), tonumber('1e2', 10), tonumber(1234567890123, 11), tonumber('0x1ffffffffff')",
+    "tonumber('7', 37)",
+    "tonumber({}, 16)",
+    ...["1ffffffffff", " 0X1Ffffffffff ", "-1", "+zzzzzzzzzzzz", "0x", "", "1 1", "1\\0x", "12.5"]
+      .concat("1".repeat(64), "1".repeat(70), "-" + "1".repeat(70), "0".repeat(70) + "1")
+      .map((text) => [2, 8, 16, 36].map((base) => `tostring(tonumber('${text}', ${base}))`).join()),
+  ].map((expressions) => `return cjson.encode({${expressions}})`),
+  "redis.call('select', 2) redis.call('set', 'n', 'two') return redis.call('get', 'n')",
+  "local n = redis.call('get', 'n') redis.call('select', 2) return {n, redis.call('get', 'n')}",
+  "return {redis.pcall('select', 16), redis.pcall('select', 'x'), redis.call('get', 'n')}",
   "return {type(redis), type(string.format), tostring(redis.LOG_WARNING), _VERSION}",
   "local t = {} for k, v in ipairs(KEYS) do t[k] = v:upper():sub(2) end return t",
   "return loadstring('return 1 + 1')()",
@@ -372,3 +420,131 @@ for (const resp of [2, 3]) {
       }),
   });
 }
+
+const KEYS = ["k0", "k1", "k2", "k3", "k4", "texts", "stream0", "stream1"];
+
+/** Commands that leave the key `K` absent, or with each type. */
+const FILLINGS = [
+  "del K",
+  "set K 0",
+  "hset K a 0 b x c y",
+  "rpush K x y 0",
+  "sadd K a b c aa 5 10",
+  "zadd K 0 a 1 b inf c",
+];
+
+/** Returns the replies of the frontend and of Redis to the same pipeline. */
+function sendToBoth(clients: readonly TestClient[], requests: readonly (readonly string[])[]) {
+  return Promise.all(clients.map(async (client) => (await client.pipeline(requests)).map(plain)));
+}
+
+for (const [documentSizeBytesMax, kind] of [[undefined, "short"]] as const) {
+  Deno.test({
+    name: `a command on ${kind} structures touches a watched key only if it does so in Redis`,
+    ignore: lacks("redis-server"),
+    fn: () =>
+      besideRedis(2, documentSizeBytesMax, async (clients) => {
+        const random = new SeededRandom(testSeed());
+        // Redis does not count a change of a stream's groups or last ID as a change of its key,
+        // and it does count an LTRIM that removes nothing.
+        const skipped = /0\.001|block|^ltrim|^x(?:group|readgroup|ack|claim|autoclaim|setid)/;
+        const templates = REQUESTS_BY_FAMILY.filter((template) => !skipped.test(template));
+        const differences = new Set<string>();
+        for (const template of templates) {
+          for (const filling of FILLINGS) {
+            const request = requestOf(template, random);
+            const keys = [...new Set(request.filter((word) => KEYS.includes(word)))];
+            const setup = keys.filter((key) => key.startsWith("k") && random.int(8) > 0)
+              .flatMap((key) => [["DEL", key], filling.replace("K", key).split(" ")]);
+            // The second run of a write is the one that is likely to change nothing.
+            const runs = [...keys, ...keys];
+            const requests = runs.flatMap((
+              key,
+            ) => [["WATCH", key], request, ["MULTI"], ["EXEC"]]);
+            const [own, other] = (await sendToBoth(clients, [...setup, ...requests]))
+              .map((all) => runs.map((_, i) => all[setup.length + 4 * i + 3] === null));
+            if (own.join() !== other.join()) {
+              differences.add(`${request.join(" ")} after ${filling}`);
+            }
+          }
+        }
+        assertEquals([...differences].sort(), []);
+      }),
+  });
+}
+
+Deno.test({
+  name: "BITFIELD handles overflow of wide fields as Redis does",
+  ignore: lacks("redis-server"),
+  fn: () =>
+    besideRedis(2, undefined, async (clients) => {
+      const random = new SeededRandom(testSeed());
+      const operands = [0n, 1n, -1n, 2n ** 31n, -(2n ** 53n), 2n ** 62n, -(2n ** 61n)].map(String);
+      const requests = Array.from({ length: 500 }, () => {
+        const type = random.pick(["i64", "i62", "u62", "u32", "i1", "u1"]);
+        const mode = random.pick(["wrap", "sat", "fail"]);
+        const operation = [random.pick(["set", "incrby"]), type, String(random.int(20))];
+        return ["BITFIELD", "k", "OVERFLOW", mode, ...operation, random.pick(operands)];
+      }).flatMap((request) => [request, ["GET", "k"]]);
+      const [own, other] = await Promise.all(clients.map((client) => client.pipeline(requests)));
+      requests.forEach((request, i) => assertEquals(own[i], other[i], request.join(" ")));
+    }),
+});
+
+Deno.test({
+  name: "COMMAND GETKEYS is answered as by Redis",
+  ignore: lacks("redis-server"),
+  fn: () =>
+    besideRedis(2, undefined, async (clients) => {
+      const random = new SeededRandom(testSeed());
+      const [names] = await clients[0].pipeline([["COMMAND", "LIST"]]) as string[][];
+      const tails = [
+        "a",
+        "a b",
+        "a b c d e",
+        "0 a",
+        "1 a b",
+        "2 a b c",
+        "5 a b",
+        "d 0 a",
+        "d 2 a b c",
+      ]
+        .concat("d 5 a b", "d -1 a", "a b db 3");
+      const requests = [
+        ...REQUESTS_BY_FAMILY.map((template) => requestOf(template, random)),
+        ...names.filter((name) => !/^sentinel|setinfo/.test(name))
+          .flatMap((name) => tails.map((tail) => `${name} ${tail}`.split(/[ |]/))),
+        ...["nope a", "config|get a", "sort a by store get store", "sort a store b store c"]
+          .concat("xread streams a b 0", "xreadgroup group streams c streams a >")
+          .map((line) => line.split(" ")),
+      ].map((request) => ["COMMAND", "GETKEYS", ...request]);
+      const [own, other] = await sendToBoth(clients, requests);
+      const describe = (replies: unknown[]) =>
+        replies.map((reply, i) => `${requests[i].slice(2).join(" ")}: ${JSON.stringify(reply)}`);
+      const expected = describe(other);
+      assertEquals(
+        describe(own).flatMap((line, i) => line === expected[i] ? [] : [line, expected[i]]),
+        [],
+      );
+    }),
+});
+
+Deno.test({
+  name: "COMMAND LIST names subcommands, and filters them as Redis does",
+  ignore: lacks("redis-server"),
+  fn: () =>
+    besideRedis(2, undefined, async (clients) => {
+      const [[ours], [theirs]] = await sendToBoth(clients, [["COMMAND", "LIST"]]) as string[][][];
+      const common = ours.filter((name) => theirs.includes(name));
+      assertEquals(["config", "config|get", "config|help"].filter((n) => !common.includes(n)), []);
+      const categories = await clients[1].call("ACL", "CAT") as string[];
+      const filters = [
+        ...[...categories, "HASH", "none"].map((name) => ["ACLCAT", name]),
+        ...["CONFIG*", "*|help", "z*store"].map((pattern) => ["PATTERN", pattern]),
+      ];
+      const requests = filters.map((filter) => ["COMMAND", "LIST", "FILTERBY", ...filter]);
+      const [own, other] = (await sendToBoth(clients, requests) as string[][][])
+        .map((lists) => lists.map((names) => names.filter((n) => common.includes(n)).sort()));
+      filters.forEach((filter, i) => assertEquals(own[i], other[i], filter.join(" ")));
+    }),
+});

@@ -1,6 +1,7 @@
 // Commands on bits, where Redis' answers are not what one would guess.
 
 import { assertEquals } from "@std/assert";
+import { replies } from "./client.ts";
 import { TestDoor } from "./harness.ts";
 
 Deno.test("BITPOS takes places before the first byte for the first", async () => {
@@ -11,4 +12,44 @@ Deno.test("BITPOS takes places before the first byte for the first", async () =>
   assertEquals(await client.call("BITCOUNT", "k", -1, -2), 0);
   await client.call("SET", "k", "xy");
   assertEquals(await client.call("BITPOS", "k", 1, -1, -2), -1);
+});
+
+Deno.test("BITFIELD counts with saturation and keeps the key's time to live", async () => {
+  await using test = await TestDoor.open();
+  const client = await test.client();
+  const increment = "BITFIELD k OVERFLOW SAT INCRBY u16 #2 40000";
+  assertEquals(
+    await replies(
+      client,
+      increment,
+      "EXPIRE k 100",
+      increment,
+      "BITFIELD_RO k GET u16 32",
+      "TTL k",
+    ),
+    [[40000], 1, [65535], [65535], 100],
+  );
+});
+
+Deno.test("BITFIELD and BITOP reject what exceeds a limit, and change nothing", async () => {
+  await using test = await TestDoor.open();
+  const client = await test.client();
+  await client.call("SETBIT", "large", 8 * 1024 ** 2 - 1, 1);
+  assertEquals(
+    await replies(
+      client,
+      "BITFIELD k SET u8 0 1 SET u8 4294967295 1",
+      `BITFIELD k${" SET u8 0 1".repeat(10_001)}`,
+      `BITOP OR k${" large".repeat(65)}`,
+      "BITFIELD k GET u8 4294967295",
+      "EXISTS k",
+    ),
+    [
+      "ERR string exceeds maximum allowed size (proto-max-bulk-len)",
+      "ERR BITFIELD takes at most 10000 subcommands",
+      "ERR BITOP combines at most 67108864 bytes: the number of keys times the longest value",
+      [0],
+      0,
+    ],
+  );
 });

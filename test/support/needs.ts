@@ -19,11 +19,17 @@ const PROGRAMS = {
   tc: { program: "tc", apt: "iproute2" },
 } as const;
 
-/** A program, or the folder of shared data. */
-export type Need = keyof typeof PROGRAMS | "../shared";
+/** Debian's Python, which finds the modules that apt installs. */
+export const SYSTEM_PYTHON = "/usr/bin/python3";
+const REDIS_PY = { path: "/usr/lib/python3/dist-packages/redis", apt: "python3-redis" } as const;
+
+/** A program, the Python client of Redis, or the folder of shared data. */
+export type Need = keyof typeof PROGRAMS | "redis-py" | "../shared";
 
 /** The Debian packages of all programs that tests may need, sorted; but Node, which `npx` came with. */
-export const APT_PACKAGES: readonly string[] = Object.values(PROGRAMS).map(({ apt }) => apt)
+export const APT_PACKAGES: readonly string[] = [...Object.values(PROGRAMS), REDIS_PY].map((
+  { apt },
+) => apt)
   .filter((apt) => apt !== PROGRAMS.node.apt).sort();
 
 /** Where Debian keeps what an ordinary user's PATH leaves out. */
@@ -60,6 +66,9 @@ export function sharedDir(): string {
 function reasonOf(need: Need): string | undefined {
   if (need === "../shared") {
     return isThere(sharedDir()) ? undefined : "needs ../shared (or its path in PONTOON_SHARED)";
+  }
+  if (need === "redis-py") {
+    return isThere(REDIS_PY.path) ? undefined : `needs redis-py (apt-get install ${REDIS_PY.apt})`;
   }
   const { program, apt } = PROGRAMS[need];
   return findProgram(program) === undefined

@@ -1,8 +1,10 @@
 // Strings as rows of bits. Bit 0 is the highest one of the first byte.
 
+import { latin1FromBytes, writeLatin1 } from "../../base/bytes.ts";
+import { REDIS_BITOP_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { NOT_INTEGER, syntaxError } from "../errors.ts";
 import type { Reply } from "../protocol/reply.ts";
-import { stringOf, written } from "../values.ts";
+import { checkString, stringOf, written } from "../values.ts";
 import { int64Of, integerOf } from "./arguments.ts";
 import { type Call, type Command, CommandError, type ReadThenWrite, type Work } from "./command.ts";
 import { readOne } from "./reading.ts";
@@ -12,19 +14,20 @@ import { rangeOf } from "./strings.ts";
 /** As far as Redis counts: 512 MiB. */
 const OFFSET_MAX = 2 ** 32 - 1;
 
-function offsetOf(text: string): number {
-  const offset = Number(int64Of(text) ?? -1n);
+/** Parses an offset that counts units of `unitBits` bits. Throws CommandError. */
+export function parseBitOffset(text: string, unitBits = 1): number {
+  const offset = Number(int64Of(text) ?? -1n) * unitBits;
   if (offset >= 0 && offset <= OFFSET_MAX) return offset;
   throw new CommandError("ERR bit offset is not an integer or out of range");
 }
 
 function bitAt(text: string, offset: number): number {
-  const byte = offset >> 3 < text.length ? text.charCodeAt(Math.floor(offset / 8)) : 0;
+  const byte = offset >>> 3 < text.length ? text.charCodeAt(Math.floor(offset / 8)) : 0;
   return byte >> (7 - offset % 8) & 1;
 }
 
 function setBit({ words: [, key, place, value] }: Call): ReadThenWrite {
-  const offset = offsetOf(place);
+  const offset = parseBitOffset(place);
   if (value !== "0" && value !== "1") {
     throw new CommandError("ERR bit is not an integer or out of range");
   }
@@ -36,6 +39,13 @@ function setBit({ words: [, key, place, value] }: Call): ReadThenWrite {
       const mask = 1 << (7 - offset % 8);
       const before = at < text.length ? text.charCodeAt(at) : 0;
       const byte = value === "1" ? before | mask : before & ~mask;
+      // A write that changes nothing must not abort a transaction that watches the key.
+      if (at < text.length && byte === before) {
+        return {
+          operations: [],
+          reply: () => Number(value),
+        };
+      }
       const bytes = Uint8Array.of(byte);
       return {
         operations: [{ kind: "splice", key, offset: at, bytes, contentType: BYTES_TYPE }],
@@ -46,7 +56,7 @@ function setBit({ words: [, key, place, value] }: Call): ReadThenWrite {
 }
 
 function getBit({ words }: Call): Work {
-  const offset = offsetOf(words[2]);
+  const offset = parseBitOffset(words[2]);
   return readOne(words[1], (record) => bitAt(stringOf(record) ?? "", offset));
 }
 
@@ -120,6 +130,23 @@ const OPERATIONS: Readonly<Record<string, (a: number, b: number) => number>> = {
   XOR: (a, b) => a ^ b,
 };
 
+/** Combines strings, padded with zeros to `length`, 32 bits at a time. Without `combine`: NOT. */
+function combineBits(
+  [first, ...others]: readonly string[],
+  length: number,
+  combine: ((a: number, b: number) => number) | undefined,
+): string {
+  const result = new Int32Array(Math.ceil(length / 4));
+  const operand = new Int32Array(result.length);
+  writeLatin1(new Uint8Array(result.buffer), 0, first);
+  if (combine === undefined) result.forEach((word, at) => result[at] = ~word);
+  for (const text of others) {
+    writeLatin1(new Uint8Array(operand.fill(0).buffer), 0, text);
+    for (let at = 0; at < result.length; at++) result[at] = combine!(result[at], operand[at]);
+  }
+  return latin1FromBytes(new Uint8Array(result.buffer, 0, length));
+}
+
 function bitOperation({ words: [, name, into, ...keys] }: Call): ReadThenWrite {
   const operation = name.toUpperCase();
   const combine = OPERATIONS[operation];
@@ -130,15 +157,21 @@ function bitOperation({ words: [, name, into, ...keys] }: Call): ReadThenWrite {
   return {
     keys: [into, ...keys],
     decide: ([, ...records]) => {
-      const texts = records.map((record) => stringOf(record) ?? "");
-      const length = Math.max(...texts.map((text) => text.length));
+      records.forEach(checkString);
+      const texts: string[] = [];
+      let length = 0;
+      for (const record of records) {
+        texts.push(stringOf(record) ?? "");
+        length = Math.max(length, texts.at(-1)!.length);
+        if (length * texts.length > REDIS_BITOP_SIZE_BYTES_MAX) {
+          throw new CommandError(
+            `ERR BITOP combines at most ${REDIS_BITOP_SIZE_BYTES_MAX} bytes: the number of keys ` +
+              "times the longest value",
+          );
+        }
+      }
       if (length === 0) return { operations: [{ kind: "delete", key: into }], reply: () => 0 };
-      const bytes = Array.from({ length }, (_, at) => {
-        const [first, ...others] = texts.map((text) => at < text.length ? text.charCodeAt(at) : 0);
-        return combine === undefined ? ~first & 0xff : others.reduce(combine, first);
-      });
-      let made = "";
-      for (const byte of bytes) made += String.fromCharCode(byte);
+      const made = combineBits(texts, length, combine);
       return {
         operations: [{ kind: "put", key: into, ...written(made) }],
         reply: (): Reply => length,

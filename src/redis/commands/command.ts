@@ -39,6 +39,7 @@ export type Group =
   | "connection"
   | "server"
   | "cluster"
+  | "sentinel"
   | "generic"
   | "string"
   | "bitmap"

@@ -9,20 +9,61 @@ const CATEGORY_NAMES: Partial<Record<Command["group"], string | null>> = {
   generic: "keyspace",
   server: null,
   cluster: null,
+  sentinel: null,
   "sorted-set": "sortedset",
   transactions: "transaction",
 };
 
-function categoriesOf({ flags, group }: Command): Reply {
+/**
+ * The commands whose categories in Redis do not follow from their group and flags here. The flags
+ * decide which role a token needs, so they are not always those of Redis.
+ */
+const CATEGORIES: ReadonlyMap<string, readonly string[]> = new Map(
+  Object.entries({
+    "admin dangerous slow": "config|get",
+    "admin dangerous fast": "lastsave role",
+    "admin dangerous connection slow": "client|no-evict",
+    "connection fast": "asking readonly readwrite",
+    "connection slow": "client|help command command|count command|docs command|getkeys " +
+      "command|help command|info command|list wait",
+    "dangerous slow": "info",
+    "keyspace slow": "object|help",
+    "read slow": "memory|usage",
+    "read keyspace fast": "dbsize",
+    "read keyspace dangerous slow": "keys",
+    "read set sortedset list dangerous slow": "sort_ro",
+    "scripting slow": "eval_ro evalsha_ro function|help script|help",
+    "slow": "cluster|countkeysinslot cluster|getkeysinslot",
+    "stream slow": "xgroup|help xinfo|help",
+    "transaction slow": "exec",
+    "write keyspace dangerous slow": "flushall flushdb",
+    "write scripting slow": "function|flush",
+    "write set sortedset list dangerous slow": "sort",
+    "write sortedset blocking fast": "bzpopmax bzpopmin",
+  }).flatMap(([categories, names]) =>
+    names.split(" ").map((name) => [name, categories.split(" ")])
+  ),
+);
+
+/** Returns the ACL categories of a command or container, without the `@`. */
+function listCategories(table: CommandTable, name: string): readonly string[] {
+  const listed = CATEGORIES.get(name);
+  const command = table.named(name);
+  if (listed !== undefined || command === undefined) return listed ?? ["slow"];
+  const { flags, group } = command;
   const own = CATEGORY_NAMES[group];
   const names = [];
-  if (flags.includes("write")) names.push("@write");
-  if (flags.includes("readonly")) names.push("@read");
-  if (own !== null) names.push(`@${own ?? group}`);
-  if (flags.includes("admin")) names.push("@admin", "@dangerous");
-  if (flags.includes("blocking")) names.push("@blocking");
-  names.push(flags.includes("fast") ? "@fast" : "@slow");
-  return new SetReply(names.map((name) => new Status(name)));
+  if (flags.includes("write")) names.push("write");
+  if (flags.includes("readonly")) names.push("read");
+  if (own !== null) names.push(own ?? group);
+  if (flags.includes("admin")) names.push("admin", "dangerous");
+  if (flags.includes("blocking")) names.push("blocking");
+  names.push(flags.includes("fast") ? "fast" : "slow");
+  return names;
+}
+
+function describeCategories(table: CommandTable, name: string): Reply {
+  return new SetReply(listCategories(table, name).map((category) => new Status(`@${category}`)));
 }
 
 /** How clients of clusters ask all nodes, and what they make of the answers. */
@@ -84,7 +125,7 @@ function keySpecsOf({ flags }: Command, first: number, last: number, step: numbe
 }
 
 /** What COMMAND INFO says of a command, a subcommand counted from the container's name. */
-function described(command: Command): Reply {
+function described(table: CommandTable, command: Command): Reply {
   const { name, arity, flags, keys } = command;
   const shift = name.includes("|") ? 1 : 0;
   const first = keys === undefined ? 0 : keys.first + shift;
@@ -97,7 +138,7 @@ function described(command: Command): Reply {
     first,
     last,
     step,
-    categoriesOf(command),
+    describeCategories(table, name),
     new SetReply(tipsOf(command)),
     keys === undefined ? new SetReply([]) : keySpecsOf(command, first, last, step),
     new SetReply([]),
@@ -105,19 +146,20 @@ function described(command: Command): Reply {
 }
 
 function subcommandsOf(table: CommandTable, name: string): Command[] {
-  return [...table.all()].filter((command) => command.name.startsWith(`${name}|`));
+  const own = [...table.all()].filter((command) => command.name.startsWith(`${name}|`));
+  return [...own, table.named(`${name}|help`)!];
 }
 
 function describedContainer(table: CommandTable, name: string): Reply {
-  const subcommands = subcommandsOf(table, name).map(described);
+  const subcommands = subcommandsOf(table, name).map((command) => described(table, command));
   return [
     name,
-    -2,
+    table.named(name)?.arity ?? -2,
     new SetReply([]),
     0,
     0,
     0,
-    new SetReply([new Status("@slow")]),
+    describeCategories(table, name),
     [],
     [],
     subcommands,
@@ -133,7 +175,7 @@ function infoOf(table: CommandTable, asked: string): Reply {
   const name = asked.toLowerCase();
   if (table.isContainer(name)) return describedContainer(table, name);
   const command = table.named(name);
-  return command === undefined ? null : described(command);
+  return command === undefined ? null : described(table, command);
 }
 
 function docsOf(table: CommandTable, name: string): [Reply, Reply][] {
@@ -160,7 +202,11 @@ function docs({ door: { commands }, words }: Call): Reply {
 }
 
 function list({ door: { commands }, words }: Call): Reply {
-  const names = namesIn(commands);
+  const names = namesIn(commands).flatMap((name) =>
+    commands.isContainer(name)
+      ? [name, ...subcommandsOf(commands, name).map((command) => command.name)]
+      : [name]
+  );
   if (words.length === 1) return names;
   const [, filter, by, value] = words;
   if (words.length !== 4 || filter.toUpperCase() !== "FILTERBY") {
@@ -170,14 +216,7 @@ function list({ door: { commands }, words }: Call): Reply {
     case "PATTERN":
       return names.filter(matcherOf(value.toLowerCase()));
     case "ACLCAT":
-      return names.filter((name) => {
-        const command = commands.named(name);
-        const own = command === undefined ? undefined : categoriesOf(command);
-        return own instanceof SetReply &&
-          own.members.some((one) =>
-            one instanceof Status && one.text === `@${value.toLowerCase()}`
-          );
-      });
+      return names.filter((name) => listCategories(commands, name).includes(value.toLowerCase()));
     case "MODULE":
       return [];
     default:
@@ -186,20 +225,25 @@ function list({ door: { commands }, words }: Call): Reply {
 }
 
 function getKeys({ door: { commands }, words }: Call): Reply {
-  let keys: readonly string[];
-  try {
-    const { command, words: own } = commands.find(words.slice(1));
-    keys = keysOf(command, own);
-  } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
-    throw new CommandError(
-      error.message.startsWith("ERR wrong number")
-        ? "ERR Invalid number of arguments specified for command"
-        : "ERR Invalid command specified",
-    );
+  const request = words.slice(1);
+  const name = request[0].toLowerCase();
+  const isContainer = commands.isContainer(name);
+  const command = commands.named(isContainer ? `${name}|${request[1].toLowerCase()}` : name);
+  if (command === undefined || name.includes("|")) {
+    throw new CommandError("ERR Invalid command specified");
   }
-  if (keys.length === 0) throw new CommandError("ERR The command has no key arguments");
-  return keys;
+  const { arity, keys: places, group } = command;
+  if (group === "pubsub" || places === undefined && command.keysOf === undefined) {
+    throw new CommandError("ERR The command has no key arguments");
+  }
+  if (arity < 0 ? request.length < -arity : request.length !== arity) {
+    throw new CommandError("ERR Invalid number of arguments specified for command");
+  }
+  // COPY names its keys as they are stored, with the prefix of the target database.
+  const asWritten = command.inDatabase === undefined ? command : { ...command, keysOf: undefined };
+  const keys = keysOf(asWritten, isContainer ? request.slice(1) : request);
+  if (keys.length > 0 || group === "scripting") return keys;
+  throw new CommandError("ERR Invalid arguments specified for command");
 }
 
 const BASE = { group: "server", flags: ["loading", "stale"], since: "2.8.13" } as const;

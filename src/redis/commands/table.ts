@@ -1,6 +1,7 @@
 // Every command that the door knows, found by name. What is not here is answered as Redis answers what it does not know.
 
 import { wrongArguments } from "../errors.ts";
+import { BIT_FIELD_COMMANDS } from "./bit_fields.ts";
 import { BIT_COMMANDS } from "./bits.ts";
 import { CLIENT_COMMANDS } from "./clients.ts";
 import { CLUSTER_COMMANDS } from "./cluster.ts";
@@ -17,6 +18,7 @@ import { OBJECT_COMMANDS } from "./object.ts";
 import { Status } from "../protocol/reply.ts";
 import { PUBSUB_COMMANDS } from "./pubsub.ts";
 import { SCRIPTING_COMMANDS } from "./scripting.ts";
+import { SENTINEL_COMMANDS } from "./sentinel.ts";
 import { SERVER_COMMANDS } from "./server.ts";
 import { STRING_COMMANDS } from "./strings.ts";
 import { STRUCTURE_COMMANDS } from "./structures/mod.ts";
@@ -35,8 +37,10 @@ const COMMANDS: ReadonlyMap<string, Command> = new Map(
     ...SERVER_COMMANDS,
     ...INTROSPECTION_COMMANDS,
     ...CLUSTER_COMMANDS,
+    ...SENTINEL_COMMANDS,
     ...STRING_COMMANDS,
     ...BIT_COMMANDS,
+    ...BIT_FIELD_COMMANDS,
     ...COMMON_TEXT_COMMANDS,
     ...NUMBER_COMMANDS,
     ...EXPIRY_COMMANDS,
@@ -128,6 +132,10 @@ function unknownCommand([name, ...rest]: readonly string[], lower: string): Comm
 export const COMMAND_TABLE: CommandTable = {
   find,
   all: () => COMMANDS.values(),
-  named: (name) => COMMANDS.get(name),
+  named: (name) => {
+    const [container, subcommand = ""] = name.split("|", 2);
+    const isHelp = CONTAINERS.has(container) && name === `${container}|help`;
+    return isHelp ? helpFor(container, subcommand) : COMMANDS.get(name);
+  },
   isContainer: (name) => CONTAINERS.has(name),
 };

@@ -1,0 +1,217 @@
+// BITFIELD and BITFIELD_RO: a string as an array of big-endian integers of 1 to 64 bits.
+
+import { writeLatin1 } from "../../base/bytes.ts";
+import { BYTES_TYPE } from "../../base/content_type.ts";
+import { REDIS_BITFIELD_OPERATIONS_MAX } from "../../base/limits.ts";
+import type { Key, TxnOperation } from "../../store/types.ts";
+import { OPERATION_ERRORS, syntaxError } from "../errors.ts";
+import type { Reply } from "../protocol/reply.ts";
+import { checkString, stringOf } from "../values.ts";
+import { bigIntegerOf } from "./arguments.ts";
+import { parseBitOffset } from "./bits.ts";
+import { type Call, type Command, CommandError, type ReadThenWrite, type Work } from "./command.ts";
+import { readOne } from "./reading.ts";
+
+const OVERFLOW_MODES = ["WRAP", "SAT", "FAIL"] as const;
+
+/** The position and type of one integer. */
+interface Field {
+  readonly isSigned: boolean;
+  readonly bitCount: number;
+  /** The offset in bits. */
+  readonly offset: number;
+}
+
+interface Operation extends Field {
+  readonly kind: "GET" | "SET" | "INCRBY";
+  /** The value of SET, or the increment of INCRBY. */
+  readonly operand: bigint;
+  readonly overflow: typeof OVERFLOW_MODES[number];
+}
+
+function parseField(type: string, offset: string): Field {
+  const isSigned = type.startsWith("i");
+  const bitCount = /^[iu][1-9]\d?$/.test(type) ? Number(type.slice(1)) : Infinity;
+  if (bitCount > (isSigned ? 64 : 63)) {
+    throw new CommandError(
+      "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.",
+    );
+  }
+  return {
+    isSigned,
+    bitCount,
+    offset: offset.startsWith("#")
+      ? parseBitOffset(offset.slice(1), bitCount)
+      : parseBitOffset(offset),
+  };
+}
+
+/** Parses the words after the key. Throws CommandError. */
+function parseOperations(words: readonly string[]): Operation[] {
+  const operations: Operation[] = [];
+  let overflow: Operation["overflow"] = "WRAP";
+  for (let at = 2, count = 1; at < words.length; count++) {
+    if (count > REDIS_BITFIELD_OPERATIONS_MAX) {
+      throw new CommandError(
+        `ERR BITFIELD takes at most ${REDIS_BITFIELD_OPERATIONS_MAX} subcommands`,
+      );
+    }
+    const kind = words[at++].toUpperCase();
+    const left = words.length - at;
+    if (kind === "OVERFLOW" && left >= 1) {
+      const name = words[at++].toUpperCase();
+      const mode = OVERFLOW_MODES.find((one) => one === name);
+      if (mode === undefined) throw new CommandError("ERR Invalid OVERFLOW type specified");
+      overflow = mode;
+    } else if (kind === "GET" && left >= 2 || (kind === "SET" || kind === "INCRBY") && left >= 3) {
+      const field = parseField(words[at++], words[at++]);
+      const operand = kind === "GET" ? 0n : bigIntegerOf(words[at++]);
+      operations.push({ ...field, kind, operand, overflow });
+    } else throw syntaxError();
+  }
+  return operations;
+}
+
+function isWrite({ kind }: Operation): boolean {
+  return kind !== "GET";
+}
+
+/** Returns the half-open range of bytes that contains a field. */
+function byteRange({ offset, bitCount }: Field): [start: number, end: number] {
+  return [Math.floor(offset / 8), Math.ceil((offset + bitCount) / 8)];
+}
+
+/** Truncates a value to the field's type. */
+function wrap({ isSigned, bitCount }: Field, value: bigint): bigint {
+  return isSigned ? BigInt.asIntN(bitCount, value) : BigInt.asUintN(bitCount, value);
+}
+
+/** A string, followed by any number of zero bytes, with the changes of one command on top. */
+class Bits {
+  readonly #text: string;
+  readonly #changes = new Map<number, number>();
+
+  constructor(text: string) {
+    this.#text = text;
+  }
+
+  #byteAt(at: number): number {
+    return this.#changes.get(at) ?? (at < this.#text.length ? this.#text.charCodeAt(at) : 0);
+  }
+
+  /** Returns the bytes that contain the field as one number, and the count of bits after it. */
+  #window(field: Field): { bits: bigint; shift: bigint } {
+    const [start, end] = byteRange(field);
+    let bits = 0n;
+    for (let at = start; at < end; at++) bits = bits << 8n | BigInt(this.#byteAt(at));
+    return { bits, shift: BigInt(8 * end - field.offset - field.bitCount) };
+  }
+
+  get(field: Field): bigint {
+    const { bits, shift } = this.#window(field);
+    return wrap(field, bits >> shift);
+  }
+
+  set(field: Field, value: bigint): void {
+    const { bits, shift } = this.#window(field);
+    let changed = bits ^ BigInt.asUintN(field.bitCount, bits >> shift ^ value) << shift;
+    if (changed === bits) return;
+    const [start, end] = byteRange(field);
+    for (let at = end - 1; at >= start; at--, changed >>= 8n) {
+      this.#changes.set(at, Number(changed & 0xffn));
+    }
+  }
+
+  /** Extends the string with zeros to at least `length` bytes. */
+  grow(length: number): void {
+    if (length > this.#text.length) this.#changes.set(length - 1, 0);
+  }
+
+  /** Returns one splice that covers all changes, or nothing, so that a no-op leaves WATCH alone. */
+  toOperations(key: Key): TxnOperation[] {
+    if (this.#changes.size === 0) return [];
+    const offset = this.#changes.keys().reduce((a, b) => Math.min(a, b));
+    const last = this.#changes.keys().reduce((a, b) => Math.max(a, b));
+    const bytes = new Uint8Array(last + 1 - offset);
+    writeLatin1(bytes, 0, this.#text.slice(offset, last + 1));
+    for (const [at, byte] of this.#changes) bytes[at - offset] = byte;
+    return [{ kind: "splice", key, offset, bytes, contentType: BYTES_TYPE }];
+  }
+}
+
+/** Applies the overflow mode to a new value. Returns undefined if the operation fails. */
+function fit(operation: Operation, value: bigint): bigint | undefined {
+  const { isSigned, bitCount, overflow } = operation;
+  const wrapped = wrap(operation, value);
+  if (wrapped === value || overflow === "WRAP") return wrapped;
+  if (overflow === "FAIL") return undefined;
+  const max = (1n << BigInt(isSigned ? bitCount - 1 : bitCount)) - 1n;
+  return value > max ? max : isSigned ? -max - 1n : 0n;
+}
+
+function apply(bits: Bits, operation: Operation): Reply {
+  const { kind, operand, isSigned } = operation;
+  const before = bits.get(operation);
+  if (kind === "GET") return before;
+  // Redis reads a negative value for an unsigned field as a large one.
+  const given = isSigned ? operand : BigInt.asUintN(64, operand);
+  const after = fit(operation, kind === "SET" ? given : before + operand);
+  if (after === undefined) return null;
+  bits.set(operation, after);
+  return kind === "SET" ? before : after;
+}
+
+function bitField({ door, words }: Call): ReadThenWrite {
+  const key = words[1];
+  const operations = parseOperations(words);
+  // As in Redis, the string grows even for an operation that fails with an overflow.
+  const length = operations.filter(isWrite).reduce((max, one) => {
+    return Math.max(max, byteRange(one)[1]);
+  }, 0);
+  return {
+    keys: [key],
+    decide: ([record]) => {
+      checkString(record);
+      if (length > door.service.valueSizeBytesMax) {
+        throw new CommandError(OPERATION_ERRORS["value-too-large"].text);
+      }
+      const bits = new Bits(stringOf(record) ?? "");
+      bits.grow(length);
+      const replies = operations.map((operation) => apply(bits, operation));
+      return { operations: bits.toOperations(key), reply: () => replies };
+    },
+  };
+}
+
+function readBitFields({ words }: Call): Work {
+  const operations = parseOperations(words);
+  if (operations.some(isWrite)) {
+    throw new CommandError("ERR BITFIELD_RO only supports the GET subcommand");
+  }
+  return readOne(words[1], (record) => {
+    const bits = new Bits(stringOf(record) ?? "");
+    return operations.map((operation) => bits.get(operation));
+  });
+}
+
+const BASE = { group: "bitmap", arity: -2, keys: { first: 1, last: 1, step: 1 } } as const;
+
+export const BIT_FIELD_COMMANDS: readonly Command[] = [
+  {
+    ...BASE,
+    name: "bitfield",
+    flags: ["write", "denyoom"],
+    since: "3.2.0",
+    summary: "Reads, sets and increments integers of any width in a string.",
+    reveals: () => true,
+    revise: bitField,
+  },
+  {
+    ...BASE,
+    name: "bitfield_ro",
+    flags: ["readonly", "fast"],
+    since: "6.0.0",
+    summary: "Reads integers of any width in a string.",
+    work: readBitFields,
+  },
+];

@@ -1,0 +1,155 @@
+// SENTINEL: the discovery commands of Redis Sentinel, by which an ordinary client can be given all
+// nodes and survive the loss of one.
+//
+// Every node serves every key, so there is no failover to announce. Each node acts as a sentinel
+// that names its own plain port as the master. A client that loses its connection asks the next
+// sentinel on its list, and so reaches a node that is alive.
+
+import type { NodeId } from "../../base/ids.ts";
+import { clusterIdOf, parseAddress } from "../directory.ts";
+import type { Door } from "../door.ts";
+import { MapReply, NO_LIST, type Reply, Status } from "../protocol/reply.ts";
+import { type Call, type Command, CommandError } from "./command.ts";
+
+/** The name that SENTINEL MASTERS lists: Sentinel's usual one. Other commands accept any name. */
+const MASTER_NAME = "mymaster";
+
+interface Endpoint {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** Replaces a wildcard host, which no client can connect to, by that of the node's HTTP API. */
+function connectable(door: Door, nodeId: NodeId, { host, port }: Endpoint): Endpoint {
+  if (host !== "0.0.0.0" && host !== "::") return { host, port };
+  const member = door.service.cluster().members.find((one) => one.nodeId === nodeId);
+  return { host: member === undefined ? host : parseAddress(member.http).host, port };
+}
+
+function ownEndpoint({ door, client }: Call): Endpoint {
+  const address = parseAddress(door.advertisedAddress ?? client.local);
+  return connectable(door, door.service.cluster().nodeId, address);
+}
+
+interface Health {
+  readonly memberCount: number;
+  readonly reachableCount: number;
+  readonly quorum: number;
+  /** Whether the node reaches a majority. Otherwise, clients should try another node. */
+  readonly isUp: boolean;
+}
+
+function checkHealth({ service }: Door): Health {
+  const members = service.cluster().members.filter(({ state }) => state !== "drained");
+  const reachableCount = members.filter(({ reachable }) => reachable).length;
+  const quorum = Math.floor(members.length / 2) + 1;
+  const isUp = service.hasMap && reachableCount >= quorum;
+  return { memberCount: members.length, reachableCount, quorum, isUp };
+}
+
+/** Builds a description of an instance. Sentinel sends all its values as strings. */
+function describe(fields: Readonly<Record<string, string | number>>): Reply {
+  return new MapReply(Object.entries(fields).map(([name, value]) => [name, String(value)]));
+}
+
+function describeMaster(call: Call, name: string): Reply {
+  const { host, port } = ownEndpoint(call);
+  const { nodeId, epoch } = call.door.service.cluster();
+  const { memberCount, quorum, isUp } = checkHealth(call.door);
+  return describe({
+    name,
+    ip: host,
+    port,
+    runid: clusterIdOf(nodeId),
+    flags: isUp ? "master" : "s_down,o_down,master",
+    "role-reported": "master",
+    "config-epoch": epoch,
+    "num-slaves": 0,
+    "num-other-sentinels": Math.max(0, memberCount - 1),
+    quorum,
+  });
+}
+
+function masterAddress(call: Call): Reply {
+  if (!checkHealth(call.door).isUp) return NO_LIST;
+  const { host, port } = ownEndpoint(call);
+  return [host, String(port)];
+}
+
+/** Lists the other nodes by their cluster ports, which nodes report and which answer SENTINEL too. */
+async function otherSentinels({ door }: Call): Promise<Reply> {
+  await door.directory.refresh();
+  const { nodeId } = door.service.cluster();
+  return door.directory.masters().filter((node) => node.nodeId !== nodeId).map((node) => {
+    const { host, port } = connectable(door, node.nodeId, node);
+    const flags = node.isReachable ? "sentinel" : "s_down,sentinel,disconnected";
+    return describe({ name: node.id, ip: host, port, runid: node.id, flags });
+  });
+}
+
+function checkQuorum({ door }: Call): Reply {
+  const { reachableCount, isUp } = checkHealth(door);
+  const usable = `${reachableCount} usable Sentinels.`;
+  if (isUp) return new Status(`OK ${usable} Quorum and failover authorization can be reached`);
+  throw new CommandError(`NOQUORUM ${usable} This node does not reach a majority of the nodes`);
+}
+
+const BASE = {
+  group: "sentinel",
+  flags: ["noscript", "loading", "stale"],
+  since: "2.8.4",
+} as const;
+const REPLICAS = {
+  ...BASE,
+  arity: 3,
+  summary: "An empty list: every node is a master.",
+  answer: () => [],
+} as const;
+
+export const SENTINEL_COMMANDS: readonly Command[] = [
+  {
+    ...BASE,
+    name: "sentinel|get-master-addr-by-name",
+    arity: 3,
+    summary: "The address of this node, or nil if it does not reach a majority of the nodes.",
+    answer: masterAddress,
+  },
+  {
+    ...BASE,
+    name: "sentinel|masters",
+    arity: 2,
+    summary: `Describes this node as the master named ${MASTER_NAME}.`,
+    answer: (call) => [describeMaster(call, MASTER_NAME)],
+  },
+  {
+    ...BASE,
+    name: "sentinel|master",
+    arity: 3,
+    summary: "Describes this node as the master with the given name.",
+    answer: (call) => describeMaster(call, call.words[1]),
+  },
+  {
+    ...BASE,
+    name: "sentinel|sentinels",
+    arity: 3,
+    summary: "Describes the other nodes as sentinels.",
+    steps: otherSentinels,
+  },
+  { ...REPLICAS, name: "sentinel|replicas", since: "5.0.0" },
+  { ...REPLICAS, name: "sentinel|slaves" },
+  {
+    ...BASE,
+    name: "sentinel|ckquorum",
+    arity: 3,
+    summary: "Checks that this node reaches a majority of the nodes.",
+    answer: checkQuorum,
+  },
+  {
+    ...BASE,
+    name: "sentinel|myid",
+    arity: 2,
+    since: "6.2.0",
+    summary: "The ID of this node.",
+    answer: ({ door }) => clusterIdOf(door.service.cluster().nodeId),
+  },
+];

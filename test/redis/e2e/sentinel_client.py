@@ -1,0 +1,20 @@
+"""A redis-py client in Sentinel mode, which sentinel_test.ts drives.
+
+The arguments are the ports of the nodes. For each line of input, the client adds that line to a
+set, and prints the size of the set and the port of the node that answered.
+"""
+
+import sys
+
+from redis.backoff import ConstantBackoff
+from redis.exceptions import ConnectionError
+from redis.retry import Retry
+from redis.sentinel import Sentinel
+
+sentinel = Sentinel([("127.0.0.1", int(port)) for port in sys.argv[1:]], min_other_sentinels=2)
+client = sentinel.master_for(
+    "mymaster", retry=Retry(ConstantBackoff(0.1), 300), retry_on_error=[ConnectionError]
+)
+for line in sys.stdin:
+    client.sadd("python", line)
+    print(client.scard("python"), client.info("server")["tcp_port"], flush=True)

@@ -1,0 +1,50 @@
+// SENTINEL: each node names itself as the master while it reaches a majority.
+
+import { assertEquals } from "@std/assert";
+import { replies } from "./client.ts";
+import { TestDoor } from "./harness.ts";
+
+Deno.test("a node names its advertised address as the master of any name", async () => {
+  await using test = await TestDoor.open();
+  const client = await test.client({ isStrict: true });
+  for (
+    const [address, expected] of [
+      ["db1:6379", ["db1", "6379"]],
+      ["[::1]:6379", ["::1", "6379"]],
+      ["0.0.0.0:6379", ["h", "6379"]], // The host of the node's HTTP API.
+    ] as const
+  ) {
+    test.door.advertisedAddress = address;
+    assertEquals(await client.call("SENTINEL", "get-master-addr-by-name", "any"), [...expected]);
+  }
+});
+
+Deno.test("a node that does not reach a majority sends clients to the next sentinel", async () => {
+  await using test = await TestDoor.open();
+  const client = await test.client();
+  await client.call("HELLO", 3);
+  const view = test.node.cluster();
+  const observe = async (reachable: readonly boolean[]) => {
+    const others = reachable.map((reachable, i) => ({
+      ...view.members[0],
+      nodeId: `other${i}`,
+      reachable,
+    }));
+    test.node.cluster = () => ({ ...view, members: [...view.members, ...others] });
+    const [address, masters, quorum] = await replies(
+      client,
+      "SENTINEL get-master-addr-by-name mymaster",
+      "SENTINEL masters",
+      "SENTINEL ckquorum mymaster",
+    );
+    const [master] = masters as Map<string, string>[];
+    return [address, master.get("name"), master.get("flags"), String(quorum).split(" ")[0]];
+  };
+  assertEquals(await observe([true, false]), [["127.0.0.1", "1"], "mymaster", "master", "OK"]);
+  assertEquals(await observe([false, false]), [
+    null,
+    "mymaster",
+    "s_down,o_down,master",
+    "NOQUORUM",
+  ]);
+});

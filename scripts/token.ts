@@ -11,6 +11,7 @@ const USAGE = `Usage: deno task token NAME [options]
 
   --roles LIST      some of read, write, admin           [read,write]
   --prefix TEXT     only keys that begin so; may be repeated
+  --owner NAME      share idempotency keys and sessions with this token, to replace it gradually
   --rate N          requests a second, on average
   --concurrency N   requests at once
   --file FILE       adds the entry to this token file (created if absent); without it the entry is shown
@@ -44,6 +45,7 @@ interface Options {
   readonly name: string;
   readonly roles: string[];
   readonly prefixes: string[] | undefined;
+  readonly owner: string | undefined;
   readonly rate: string | undefined;
   readonly concurrency: string | undefined;
   readonly file: string | undefined;
@@ -58,6 +60,7 @@ function readOptions(args: string[]): Options | undefined {
     options: {
       roles: { ...text, default: "read,write" },
       prefix: { ...text, multiple: true },
+      owner: text,
       rate: text,
       concurrency: text,
       file: text,
@@ -67,8 +70,16 @@ function readOptions(args: string[]): Options | undefined {
   if (values.help) return undefined;
   const [name, ...rest] = positionals;
   if (name === undefined || rest.length > 0) throw new UsageError("give one name");
-  const { rate, concurrency, file } = values;
-  return { name, roles: values.roles.split(","), prefixes: values.prefix, rate, concurrency, file };
+  const { owner, rate, concurrency, file } = values;
+  return {
+    name,
+    roles: values.roles.split(","),
+    prefixes: values.prefix,
+    owner,
+    rate,
+    concurrency,
+    file,
+  };
 }
 
 /** Adds the entry to the file that the options name, or shows it; returns the token. */
@@ -81,9 +92,10 @@ async function makeToken(options: Options): Promise<string> {
   const hash = new Uint8Array(
     await crypto.subtle.digest("SHA-256", new TextEncoder().encode(token)),
   );
-  const { name, roles, prefixes, rate, concurrency, file } = options;
+  const { name, owner, roles, prefixes, rate, concurrency, file } = options;
   const entry = {
     name,
+    ...(owner === undefined ? {} : { owner }),
     sha256: hash.toHex(),
     roles,
     ...(prefixes === undefined ? {} : { prefixes }),

@@ -3,6 +3,7 @@
 
 import { type Principal, type Role, ROLES } from "../../auth/mod.ts";
 import { latin1FromBytes, utf8Bytes } from "../../base/bytes.ts";
+import { namedObjectPrefixes } from "../../base/lock_keys.ts";
 import type { Digest } from "../../platform/ports.ts";
 
 /** The token file can't be used. */
@@ -16,7 +17,15 @@ const REMEMBERED_MAX = 256;
 /** Of any language. Spaces and controls would break the lines of logs and lists. */
 const NAME = /^[\p{L}\p{M}\p{N}\p{P}\p{S}]{1,64}$/u;
 const HASH = /^[0-9a-f]{64}$/;
-const ENTRY_FIELDS = ["name", "sha256", "roles", "prefixes", "requestsPerSecond", "concurrency"];
+const ENTRY_FIELDS = [
+  "name",
+  "owner",
+  "sha256",
+  "roles",
+  "prefixes",
+  "requestsPerSecond",
+  "concurrency",
+];
 /** RFC 6750 §2.1, with a length that is enough for any token and cheap to hash. */
 const BEARER = /^Bearer +([A-Za-z0-9\-._~+/]{1,256}=*)$/i;
 
@@ -43,7 +52,7 @@ export class TokenTable {
   }
 
   /**
-   * Reads `{"tokens": [{"name", "sha256", "roles", "prefixes"?, "requestsPerSecond"?, "concurrency"?}]}`.
+   * Reads `{"tokens": [{"name", "owner"?, "sha256", "roles", "prefixes"?, "requestsPerSecond"?, "concurrency"?}]}`.
    *
    * @throws TokenFileError that names the entry and what is wrong with it.
    */
@@ -96,9 +105,12 @@ function entryOf(token: unknown, i: number): Entry {
   if (!isObject(token)) return fail("it is not an object");
   const unknown = Object.keys(token).find((field) => !ENTRY_FIELDS.includes(field));
   if (unknown !== undefined) fail(`unknown field "${unknown}"`);
-  const { name, sha256, roles, prefixes, requestsPerSecond, concurrency } = token;
+  const { name, owner, sha256, roles, prefixes, requestsPerSecond, concurrency } = token;
   if (typeof name !== "string" || !NAME.test(name)) {
     return fail("name: 1 to 64 letters, digits and signs, without spaces");
+  }
+  if (owner !== undefined && (typeof owner !== "string" || !NAME.test(owner))) {
+    return fail("owner: 1 to 64 letters, digits and signs, without spaces");
   }
   if (typeof sha256 !== "string" || !HASH.test(sha256)) {
     return fail("sha256: 64 lower-case hex digits");
@@ -123,8 +135,11 @@ function entryOf(token: unknown, i: number): Entry {
     principal: {
       // Letters with accents have two spellings.
       name: name.normalize(),
+      owner: owner?.normalize(),
       roles: new Set(roles),
-      prefixes: prefixes?.map((prefix) => latin1FromBytes(utf8Bytes(prefix))),
+      // A prefix also covers the locks, elections, queues and rate limits whose names start with it.
+      prefixes: prefixes && [...prefixes, ...prefixes.flatMap(namedObjectPrefixes)]
+        .map((prefix) => latin1FromBytes(utf8Bytes(prefix))),
       requestsPerSecond: requestsPerSecond as number | undefined,
       concurrency: concurrency as number | undefined,
     },

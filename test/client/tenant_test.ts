@@ -1,0 +1,63 @@
+// The SDK's locks, elections, queues and rate limits with a token that is limited to a prefix.
+
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { utf8Bytes } from "../../src/base/bytes.ts";
+import { NEWEST_LEVEL } from "../../src/base/levels.ts";
+import { PontoonError } from "../../src/client/mod.ts";
+import { AccessControl, TokenTable } from "../../src/http/access/mod.ts";
+import { NodeDigest } from "../../src/platform/deno/mod.ts";
+import { Api } from "../http/harness.ts";
+import { FakeCluster } from "./fake_cluster.ts";
+
+function clusterWithToken(prefix: string): FakeCluster {
+  const api = new Api();
+  const digest = new NodeDigest();
+  const sha256 = digest.sha256(utf8Bytes("secret")).toHex();
+  const entry = { name: "app", sha256, roles: ["read", "write"], prefixes: [prefix] };
+  const table = TokenTable.parse(JSON.stringify({ tokens: [entry] }));
+  const policy = { tokens: () => table, hosts: ["n1"], corsOrigins: [] };
+  const access = new AccessControl({
+    policy,
+    clock: api.clock,
+    digest,
+    log: api.log,
+    onRefused() {},
+  });
+  const cluster = new FakeCluster(1, Object.assign(api, { app: api.appWith(access) }));
+  cluster.level = NEWEST_LEVEL;
+  return cluster;
+}
+
+Deno.test("a prefix-limited token uses the named objects of its prefix, and no others", async () => {
+  const cluster = clusterWithToken("é/");
+  const tick = setInterval(() => cluster.api.scheduler.runFor(5), 1);
+  try {
+    await using kv = await cluster.connect({ token: "secret", timeoutMs: 20_000 });
+    const first = await kv.lock("é/job");
+    const waiting = kv.lock("é/job");
+    await first.release();
+    const second = await waiting;
+    assert(second.token > first.token);
+    await second.release();
+
+    const queue = kv.queue("é/mail");
+    await queue.send("hello");
+    const message = (await queue.tryReceive())!;
+    assertEquals([message.value, await message.done(), await queue.size()], ["hello", true, 0]);
+
+    const rate = { limit: 1, windowMs: 3_600_000 };
+    const hit = async () => (await kv.rateLimit("é/login", rate)).allowed;
+    assertEquals([await hit(), await hit()], [true, false]);
+
+    const foreign = [
+      () => kv.lock("job"),
+      () => kv.queue("mail").send(1),
+      () => kv.rateLimit("e/", rate),
+    ];
+    for (const call of foreign) {
+      assertEquals((await assertRejects(call, PontoonError)).code, "forbidden");
+    }
+  } finally {
+    clearInterval(tick);
+  }
+});

@@ -28,6 +28,7 @@
 //   14 promise    attempt
 // From feature level `LongValues` on also, and counted by the end:
 //   15 items      key of a long value | u32 length, an edit that adds items at the end of a list (long/edits.ts)
+// From feature level `Owners` on, items 3 to 6 and 9 begin with an owner (owners.ts) after their type.
 //   outcome:   fingerprint 16 | index | result (result_codec.ts)
 
 import { assert } from "../base/assert.ts";
@@ -35,11 +36,12 @@ import { bytesFromHex, hexFromBytes, NO_BYTES } from "../base/bytes.ts";
 import { BytesReader, BytesWriter, CodecError, wholeNumber } from "../base/codec.ts";
 import { Level, READABLE_LEVEL } from "../base/levels.ts";
 import { Clearings } from "./clearings.ts";
-import { Dedupe, type Purge, type RememberedOutcome } from "./dedupe.ts";
+import { Dedupe, ownedName, type Purge, type RememberedOutcome, splitOwnedName } from "./dedupe.ts";
 import { FINGERPRINT_SIZE_BYTES } from "./entries/envelope.ts";
 import { History, type WatchPosition } from "./history.ts";
 import { Leases } from "./leases.ts";
 import { piecesOf } from "./long/edits.ts";
+import { ANONYMOUS, readOwner, writeOwner } from "./owners.ts";
 import type { Place } from "./records/record_heap.ts";
 import type { RecordPage } from "./records/record_page.ts";
 import { type EncodedPut, Records } from "./records/records.ts";
@@ -137,6 +139,13 @@ function* writeItems(
     counts[item]++;
     writer.u8(item);
   };
+  /** Begins an item that has an owner. Returns the key or session id in `name`. */
+  const beginOwned = (item: Item, name: string) => {
+    const [id, owner] = splitOwnedName(name);
+    begin(item);
+    if (state.level >= Level.Owners) writeOwner(writer, owner);
+    return id;
+  };
   const writeKey = (page: RecordPage, at: number) => {
     const keyAt = page.keyAt(at);
     const length = page.keyLength(at);
@@ -158,24 +167,24 @@ function* writeItems(
     yield writeTypedValue(page, at);
   }
   for (const session of dedupe.sessions()) {
-    begin(Item.Session);
-    writer.raw(sessionIdBytes(session.id));
+    const id = beginOwned(Item.Session, session.id);
+    writer.raw(sessionIdBytes(id));
     yield void writer.f64(session.acknowledgedThrough).f64(session.lastUsedMs);
   }
   for (const outcome of dedupe.places()) {
-    begin(Item.Place);
-    writer.raw(sessionIdBytes(outcome.sessionId)).f64(outcome.sequence);
+    const id = beginOwned(Item.Place, outcome.sessionId);
+    writer.raw(sessionIdBytes(id)).f64(outcome.sequence);
     yield writeOutcome(writer, outcome);
   }
   for (const outcome of dedupe.keys()) {
-    begin(Item.Key);
-    writer.u8(outcome.key.length).latin1(outcome.key).f64(outcome.endMs);
+    const key = beginOwned(Item.Key, outcome.key);
+    writer.u8(key.length).latin1(key).f64(outcome.endMs);
     yield writeOutcome(writer, outcome);
   }
   for (const purge of dedupe.purges()) {
-    begin(Item.Purge);
+    const id = beginOwned(Item.Purge, purge.id);
     writer.f64(purge.timeMs).u8(PURGE_KINDS.indexOf(purge.kind));
-    yield void writer.u8(purge.id.length).latin1(purge.id);
+    yield void writer.u8(id.length).latin1(id);
   }
   for (const { place, subIndex } of history.changes()) {
     begin(Item.Change);
@@ -191,8 +200,9 @@ function* writeItems(
     yield;
   }
   // Below their levels there are none of these.
-  for (const { id, key, ttlMs, endMs } of state.leases.leases()) {
+  for (const { id, key, ttlMs, endMs, owner = ANONYMOUS } of state.leases.leases()) {
     begin(Item.Lease);
+    if (state.level >= Level.Owners) writeOwner(writer, owner);
     yield void writer.f64(id).f64(ttlMs).f64(endMs).u16(key.length).latin1(key);
   }
   for (const { lease, revision, key } of state.leases.leasedKeys()) {
@@ -328,24 +338,26 @@ export class ImageLoader {
   }
 
   #counted(reader: BytesReader, chunk: Uint8Array, item: Item): void {
+    const isOwned = item >= Item.Session && item <= Item.Purge || item === Item.Lease;
+    const owner = isOwned && this.#level >= Level.Owners ? readOwner(reader) : ANONYMOUS;
     switch (item) {
       case Item.Record:
         return this.#recordRun(reader, chunk);
       case Item.Session:
         return this.#dedupe.restoreSession({
-          id: hexFromBytes(reader.raw(SESSION_ID_SIZE_BYTES)),
+          id: ownedName(hexFromBytes(reader.raw(SESSION_ID_SIZE_BYTES)), owner),
           acknowledgedThrough: reader.integer(),
           lastUsedMs: reader.integer(),
         });
       case Item.Place:
         return this.#dedupe.restorePlace({
-          sessionId: hexFromBytes(reader.raw(SESSION_ID_SIZE_BYTES)),
+          sessionId: ownedName(hexFromBytes(reader.raw(SESSION_ID_SIZE_BYTES)), owner),
           sequence: reader.integer(),
           ...readOutcome(reader),
         });
       case Item.Key:
         return this.#dedupe.restoreKey({
-          key: reader.latin1(reader.u8()),
+          key: ownedName(reader.latin1(reader.u8()), owner),
           endMs: reader.integer(),
           ...readOutcome(reader),
         });
@@ -353,7 +365,8 @@ export class ImageLoader {
         const timeMs = reader.integer();
         const kind = PURGE_KINDS[reader.u8()];
         if (kind === undefined) throw new CodecError("Cannot load state: unknown purge kind");
-        return this.#dedupe.restorePurge({ timeMs, kind, id: reader.latin1(reader.u8()) });
+        const id = ownedName(reader.latin1(reader.u8()), owner);
+        return this.#dedupe.restorePurge({ timeMs, kind, id });
       }
       case Item.Change: {
         const revision = reader.integer();
@@ -372,6 +385,7 @@ export class ImageLoader {
           ttlMs: reader.integer(),
           endMs: reader.integer(),
           key: reader.latin1(reader.u16()),
+          owner,
         });
         return;
       case Item.LeasedKey:

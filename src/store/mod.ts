@@ -12,6 +12,7 @@ export {
   partHeadOf,
   stampEnvelope,
 } from "./entries/envelope.ts";
+export { OWNER_SIZE_BYTES } from "./owners.ts";
 export { tableFullText } from "./dedupe.ts";
 export { txnLimits } from "./commands/limits.ts";
 export { attemptText } from "./spread/transactions.ts";

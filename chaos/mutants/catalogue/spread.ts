@@ -59,9 +59,9 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
     breaks: "a client that was told of a failed comparison is not proved wrong later",
     recipe: VOTES,
     file: "src/store/store.ts",
-    target:
-      "if (idempotency !== undefined) this.#dedupe.remember(idempotency, index, result, steadyMs);",
-    replacement: "if (index < 0) this.#dedupe.remember(idempotency!, index, result, steadyMs);",
+    target: "this.#dedupe.remember(idempotency, index, result, steadyMs, this.#level);",
+    replacement:
+      "if (index < 0) this.#dedupe.remember(idempotency, index, result, steadyMs, this.#level);",
   },
   {
     name: "locked-key-read",

@@ -15,6 +15,7 @@ import type {
   Expiry,
   GrantOperation,
   Key,
+  LeaseCaller,
   OperationError,
   PartitionTimeMs,
   RecordView,
@@ -54,6 +55,7 @@ export class Overlay {
   #leases: Leases;
   #ownsLeases = false;
   readonly #stepsMs: number;
+  readonly #caller: LeaseCaller | undefined;
 
   /** `leases` are the store's, `stepsMs` the steps of partition time. */
   constructor(
@@ -62,7 +64,9 @@ export class Overlay {
     revision: Revision,
     leases = new Leases(),
     stepsMs = 0,
+    caller?: LeaseCaller,
   ) {
+    this.#caller = caller;
     this.#table = table;
     this.#timeMs = timeMs;
     this.revision = revision;
@@ -96,8 +100,11 @@ export class Overlay {
   /** Why no key can be written with this expiry; undefined if one can. */
   refusal(expiry: Expiry): OperationError | undefined {
     if (expiry.kind !== "lease") return undefined;
-    if (this.#leases.get(expiry.lease || this.revision) === undefined) return "no-lease";
-    return this.#leases.hasRoom ? undefined : "too-many-leases";
+    const lease = this.#leases.get(expiry.lease || this.revision);
+    if (lease === undefined) return "no-lease";
+    // A lease outside the caller's prefixes looks like a missing one, so its existence stays hidden.
+    if (this.#caller?.prefixes?.every((prefix) => !lease.key.startsWith(prefix))) return "no-lease";
+    return this.#leases.admitsKey(lease) ? undefined : "too-many-leases";
   }
 
   #listsOf(key: Key): CountedLists {
@@ -184,12 +191,15 @@ export class Overlay {
 
   /** Begins the lease of this transaction; false if there are too many. */
   grant({ key, ttlMs }: GrantOperation): boolean {
-    return this.#setLease({ id: this.revision, key, ttlMs });
+    const lease = { id: this.revision, key, ttlMs, owner: this.#caller?.owner };
+    if (!this.#leases.admits(lease)) return false;
+    this.#setLease(lease);
+    return true;
   }
 
-  #setLease(lease: Omit<Lease, "endMs">): boolean {
+  #setLease(lease: Omit<Lease, "endMs">): void {
     const endMs = Math.min(this.#timeMs - this.#stepsMs + lease.ttlMs, Number.MAX_SAFE_INTEGER);
-    return this.#changedLeases().set({ ...lease, endMs });
+    this.#changedLeases().set({ ...lease, endMs });
   }
 
   #leaseOf({ key, lease }: RenewOperation | DropOperation): Lease | undefined {

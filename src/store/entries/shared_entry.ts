@@ -9,9 +9,10 @@
 //   4      …     changes: u32 length | envelope.ts; puts, deletes and touches only
 
 import { assert } from "../../base/assert.ts";
-import { copyRange, hexFromBytes } from "../../base/bytes.ts";
+import { copyRange, hexFromBytes, latin1FromRange } from "../../base/bytes.ts";
 import { f64At, wholeNumber } from "../../base/codec.ts";
 import { Level } from "../../base/levels.ts";
+import { OWNER_SIZE_BYTES } from "../owners.ts";
 import type { Idempotency } from "../types.ts";
 
 /** An entry takes no more changes than this: a few ms of apply. */
@@ -31,6 +32,10 @@ const CONDITION_REVISION = 1;
 const BODY_OFFSET = 12;
 const IDEMPOTENCY_KEY = 1;
 const IDEMPOTENCY_SESSION = 2;
+const IDEMPOTENCY_OWNED_KEY = 3;
+const IDEMPOTENCY_OWNED_SESSION = 4;
+/** An owner with its length byte. */
+const OWNER_FIELD_BYTES = 1 + OWNER_SIZE_BYTES;
 /** After the fingerprint: by idempotency kind, where a key's length stands, and how many bytes a session takes. */
 const FINGERPRINT_SIZE_BYTES = 16;
 const SESSION_SIZE_BYTES = 32;
@@ -54,6 +59,11 @@ function conditionOffset(bytes: Uint8Array, start: number): number {
       return at + FINGERPRINT_SIZE_BYTES + 1 + bytes[at + FINGERPRINT_SIZE_BYTES];
     case IDEMPOTENCY_SESSION:
       return at + FINGERPRINT_SIZE_BYTES + SESSION_SIZE_BYTES;
+    case IDEMPOTENCY_OWNED_KEY:
+      return at + FINGERPRINT_SIZE_BYTES + 1 + bytes[at + FINGERPRINT_SIZE_BYTES] +
+        OWNER_FIELD_BYTES;
+    case IDEMPOTENCY_OWNED_SESSION:
+      return at + FINGERPRINT_SIZE_BYTES + SESSION_SIZE_BYTES + OWNER_FIELD_BYTES;
     default:
       return at;
   }
@@ -206,23 +216,28 @@ export class ChangeCursor {
   get isPlain(): boolean {
     const { bytes, start } = this;
     return bytes[start] === Level.First && bytes[start + 1] <= KIND_DELETE &&
-      bytes[start + 2] !== IDEMPOTENCY_KEY && bytes[conditionOffset(bytes, start)] === 0;
+      bytes[start + 2] !== IDEMPOTENCY_KEY && bytes[start + 2] !== IDEMPOTENCY_OWNED_KEY &&
+      bytes[conditionOffset(bytes, start)] === 0;
   }
 
   /** Its place in a client's session; undefined without one. */
   get session(): Extract<Idempotency, { kind: "session" }> | undefined {
     const { bytes, start } = this;
-    if (bytes[start + 2] !== IDEMPOTENCY_SESSION) return undefined;
+    const isOwned = bytes[start + 2] === IDEMPOTENCY_OWNED_SESSION;
+    if (!isOwned && bytes[start + 2] !== IDEMPOTENCY_SESSION) return undefined;
     const fingerprintAt = start + BODY_OFFSET;
     const at = fingerprintAt + FINGERPRINT_SIZE_BYTES;
     const sequenceAt = at + SESSION_ID_SIZE_BYTES;
-    return {
+    const session = {
       kind: "session",
       fingerprint: bytes.subarray(fingerprintAt, at),
       sessionId: this.#sessionIdAt(at),
       sequence: wholeNumber(f64At(bytes, sequenceAt)),
       acknowledgedThrough: wholeNumber(f64At(bytes, sequenceAt + 8)),
-    };
+    } as const;
+    if (!isOwned) return session;
+    const ownerAt = at + SESSION_SIZE_BYTES + 1;
+    return { ...session, owner: latin1FromRange(bytes, ownerAt, ownerAt + OWNER_SIZE_BYTES) };
   }
 
   #sessionIdAt(at: number): string {

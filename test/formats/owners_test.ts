@@ -1,0 +1,13 @@
+// A log of feature levels 16 to 18 and its image replay as they did when record_owners.ts ran.
+
+import { assertEquals } from "@std/assert";
+import { replayRecordedLog } from "./recorded_log.ts";
+
+Deno.test("documents and owners take effect from their levels on, from the log and an image", () => {
+  for (const store of replayRecordedLog("owners_v18.jsonl")) {
+    const counts = ["comparisons", "reads", "by key", "by session"].map((key) =>
+      store.get(key)?.value
+    );
+    assertEquals(counts, ["4", "3", "4", "4"]);
+  }
+});

@@ -9,3 +9,5 @@ export {
   type Role,
   ROLES,
 } from "./principal.ts";
+export { type Need, REVOCATION_POLL_MS, Scope } from "./scope.ts";
+export { type NodeInfo, scopedService } from "./scoped_service.ts";

@@ -49,7 +49,10 @@ export function bytesParameter(
   return bytes;
 }
 
-/** Keys with `prefix` that are in [start, end) as well; undefined: no bound. */
+/**
+ * Returns the keys with `prefix` that are also in [start, end); undefined means no bound. The result
+ * is never inverted: if no key can match, it is the empty range at the prefix or at `start`.
+ */
 export function rangeOf(
   prefix: string | undefined,
   start: Key | undefined,
@@ -57,10 +60,13 @@ export function rangeOf(
 ): KeyRange {
   const low = prefix ?? "";
   const high = prefix === undefined ? undefined : prefixEnd(prefix);
-  return {
+  const range = {
     start: start !== undefined && start > low ? start : low,
     end: high === undefined ? end : end !== undefined && end < high ? end : high,
   };
+  if (range.end === undefined || range.start <= range.end) return range;
+  const bound = prefix ?? range.start;
+  return { start: bound, end: bound };
 }
 
 /** Partitions that may hold keys with `prefix`, ascending: one, if the prefix has a whole hash tag. */

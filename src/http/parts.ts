@@ -1,5 +1,6 @@
 // What all routes of a node work with.
 
+import type { NodeInfo } from "../auth/mod.ts";
 import type { Answers } from "../node/answers.ts";
 import type { NodeService } from "../node/service.ts";
 import type { Clock, Digest, Log, Random } from "../platform/ports.ts";
@@ -16,3 +17,6 @@ export interface RouteParts {
   readonly bodies: BodyReader;
   readonly answers: Answers;
 }
+
+/** The parts of an object that serves all principals, and so has no access to keys of its own. */
+export type NodeWideParts = Omit<RouteParts, "service"> & { readonly service: NodeInfo };

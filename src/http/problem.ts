@@ -37,7 +37,6 @@ export type RequestProblemCode =
   | "txn-too-large"
   | "watch-too-slow"
   | "unauthorized"
-  | "forbidden"
   | "rate-limited"
   | "misdirected"
   | "idempotency-stale"

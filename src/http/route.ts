@@ -14,7 +14,10 @@ import type { WatchRoute } from "./watch/watch_route.ts";
 /** The path of a key. What belongs to one, as its time to live, has a path that begins so. */
 export const KEY_PATH = "/key/{key}";
 
-/** The API's parts that handlers share. */
+/**
+ * The objects that a handler works with. `service` is limited to the request's principal; the
+ * node-wide objects below are given that service with each call.
+ */
 export interface RouteHost extends RouteParts {
   readonly keys: KeyRoutes;
   readonly watches: WatchRoute;

@@ -93,34 +93,54 @@ function demand(holds: boolean, message: string): asserts holds {
 /** Every request is checked against its database's id, which takes a hash. */
 const IDS_KNOWN_MAX = 1000;
 
+/** The state that the views of all principals share. */
+interface SharedState {
+  /** The node's own service, which initializes generations even for a read-only principal. */
+  readonly service: NodeService;
+  readonly sessions: Map<PartitionId, WriteSession>;
+  readonly generations: Map<string, Generation>;
+  /** Database IDs by name. */
+  readonly ids: Map<string, string>;
+  clusterId: string;
+}
+
 export class Databases {
   readonly #options: DatabasesOptions;
-  readonly #sessions = new Map<PartitionId, WriteSession>();
-  readonly #generations = new Map<string, Generation>();
-  /** By name. */
-  readonly #ids = new Map<string, string>();
-  #clusterId = "";
+  readonly #shared: SharedState;
 
-  constructor(options: DatabasesOptions) {
+  constructor(options: DatabasesOptions, shared?: SharedState) {
     this.#options = options;
+    this.#shared = shared ?? {
+      service: options.service,
+      sessions: new Map(),
+      generations: new Map(),
+      ids: new Map(),
+      clusterId: "",
+    };
+  }
+
+  /** Returns a view of the same databases that reads and writes through `service`. */
+  through(service: NodeService): Databases {
+    if (service === this.#options.service) return this;
+    return new Databases({ ...this.#options, service }, this.#shared);
   }
 
   /** The same on every node of the cluster. */
   idOf({ name }: Database): string {
     const cluster = this.#cluster();
-    let id = this.#ids.get(name);
+    let id = this.#shared.ids.get(name);
     if (id === undefined) {
       id = databaseIdOf(this.#options.digest.sha256(utf8Bytes(`${cluster}/${name}`)));
-      if (this.#ids.size === IDS_KNOWN_MAX) this.#ids.clear();
+      if (this.#shared.ids.size === IDS_KNOWN_MAX) this.#shared.ids.clear();
       // It is another one once the node belongs to a cluster.
-      if (cluster !== "") this.#ids.set(name, id);
+      if (cluster !== "") this.#shared.ids.set(name, id);
     }
     return id;
   }
 
   /** Empty while this node belongs to no cluster. */
   #cluster(): string {
-    return this.#clusterId ||= this.#options.service.cluster().clusterId;
+    return this.#shared.clusterId ||= this.#options.service.cluster().clusterId;
   }
 
   #request(client?: Client): RequestOptions {
@@ -131,7 +151,7 @@ export class Databases {
 
   /** Makes sure that the database has a generation of this cluster. Throws Refusal. */
   async open(database: Database): Promise<Generation> {
-    const known = this.#generations.get(database.name);
+    const known = this.#shared.generations.get(database.name);
     if (known !== undefined) return known;
     const { records: [record] } = await this.#read(database, [database.generationKey], []);
     return await this.#own(database, record);
@@ -143,12 +163,12 @@ export class Databases {
     const clusterId = this.#cluster();
     if (clusterId === "") throw new Refusal(503, "Not applied: this node is in no cluster yet");
     if (found?.clusterId === clusterId) {
-      this.#generations.set(database.name, found);
+      this.#shared.generations.set(database.name, found);
       return found;
     }
     const next = nextGeneration(found, clusterId);
     const key = database.generationKey;
-    const answer = await this.#commit(database, {
+    const answer = await this.through(this.#shared.service).#commit(database, {
       kind: "txn",
       compares: [{ target: "revision", key, operator: "=", revision: record?.revision ?? 0 }],
       then: [{ kind: "put", key, value: encodeGeneration(next), contentType: "text/plain" }],
@@ -156,7 +176,7 @@ export class Databases {
     });
     const { result } = answer.applied;
     if (result.kind === "txn" && result.succeeded) {
-      this.#generations.set(database.name, next);
+      this.#shared.generations.set(database.name, next);
       return next;
     }
     // Another node was faster.
@@ -233,7 +253,7 @@ export class Databases {
   #current(database: Database, record: RecordView | undefined): Generation | Promise<Generation> {
     const found = readGeneration(record);
     if (found !== undefined && found.clusterId === this.#cluster()) {
-      this.#generations.set(database.name, found);
+      this.#shared.generations.set(database.name, found);
       return found;
     }
     return this.#own(database, record);
@@ -258,8 +278,10 @@ export class Databases {
   async #commit(database: Database, command: TxnCommand): Promise<WriteAnswer> {
     const { service, random } = this.#options;
     const partition = service.partitionOf(database.generationKey);
-    let session = this.#sessions.get(partition);
-    if (session === undefined) this.#sessions.set(partition, session = new WriteSession(random));
+    let session = this.#shared.sessions.get(partition);
+    if (session === undefined) {
+      this.#shared.sessions.set(partition, session = new WriteSession(random));
+    }
     const answer: WriteAnswer | Failure = await session.run((idempotency) =>
       service.write(command, idempotency, this.#request())
     );
@@ -328,7 +350,7 @@ export class Databases {
       // Nothing was applied. If a replay omits the generation, the next attempt reads it again.
       const found = now.omitted ? undefined : readGeneration(now.record);
       if (found?.clusterId !== owned.clusterId || found.generation !== generation) {
-        this.#generations.delete(database.name);
+        this.#shared.generations.delete(database.name);
       } else if (others.every((got, i) => got.revision === (added[i].record?.revision ?? 0))) {
         return undefined;
       }

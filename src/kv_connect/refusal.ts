@@ -7,7 +7,7 @@ import type { Failure } from "../node/service.ts";
 export class Refusal extends Error {
   readonly status: number;
 
-  constructor(status: 400 | 401 | 404 | 405 | 409 | 413 | 503, message: string) {
+  constructor(status: 400 | 401 | 403 | 404 | 405 | 409 | 413 | 503, message: string) {
     super(message);
     this.name = "Refusal";
     this.status = status;
@@ -24,5 +24,6 @@ export function refusalOf(failure: Failure): Refusal {
       `The outcome of this write is unknown: ${failure.detail}. Read before you repeat it`,
     );
   }
+  if (failure.code === "forbidden") return new Refusal(403, failure.detail);
   return new Refusal(FINAL.has(failure.code) ? 400 : 503, `Not applied: ${failure.detail}`);
 }

@@ -67,7 +67,7 @@ export function databaseTagOf(path: string): string | undefined {
 }
 
 export class KvConnectRoutes {
-  readonly #options: KvConnectOptions;
+  readonly #options: Omit<KvConnectOptions, "service">;
   readonly #databases: Databases;
   #watchCount = 0;
   readonly #pace: Pace;
@@ -78,9 +78,14 @@ export class KvConnectRoutes {
     this.#databases = new Databases(options);
   }
 
-  async handle(request: Request, path: string, client: Client): Promise<Response> {
+  /** @param service the service in the scope of the request's principal */
+  async handle(
+    request: Request,
+    service: NodeService,
+    { path, client }: { readonly path: string; readonly client: Client },
+  ): Promise<Response> {
     try {
-      const response = await this.#answer(request, path, client);
+      const response = await this.#answer(request, service, path, client);
       await this.#pace.turn();
       return response;
     } catch (error) {
@@ -96,7 +101,12 @@ export class KvConnectRoutes {
     }
   }
 
-  async #answer(request: Request, path: string, client: Client): Promise<Response> {
+  async #answer(
+    request: Request,
+    service: NodeService,
+    path: string,
+    client: Client,
+  ): Promise<Response> {
     const named = kvConnectPathOf(path);
     if (named === undefined) throw new Refusal(404, "There is no such path of KV Connect");
     if (tagOf(named.name) === undefined) {
@@ -107,29 +117,35 @@ export class KvConnectRoutes {
     }
     const database = new Database(named.name);
     const body = await this.#options.readBody(request, KV_CONNECT_BODY_SIZE_BYTES_MAX);
-    if (named.action === "") return await this.#exchange(request, database, body);
+    const databases = this.#databases.through(service);
+    if (named.action === "") return await this.#exchange(request, databases, database, body);
     this.#checkHeaders(request.headers, database);
     switch (named.action) {
       case "snapshot_read":
-        return await this.#read(database, readSnapshotRead(body), client);
+        return await this.#read(databases, database, readSnapshotRead(body), client);
       case "atomic_write": {
-        const versionstamp = await this.#databases.write(database, readAtomicWrite(body));
+        const versionstamp = await databases.write(database, readAtomicWrite(body));
         return messageResponse(
           versionstamp === undefined ? checkFailureOutput() : atomicWriteOutput(versionstamp),
         );
       }
       default:
-        return await this.#watch(database, readWatch(body), client);
+        return await this.#watch(service, database, readWatch(body), client);
     }
   }
 
-  async #exchange(request: Request, database: Database, body: Uint8Array): Promise<Response> {
+  async #exchange(
+    request: Request,
+    databases: Databases,
+    database: Database,
+    body: Uint8Array,
+  ): Promise<Response> {
     const supported = supportedVersions(body);
     const version = VERSIONS.find((version) => supported.includes(version));
     if (version === undefined) {
       throw new Refusal(400, `This server speaks versions ${VERSIONS.join(" and ")} of KV Connect`);
     }
-    await this.#databases.open(database);
+    await databases.open(database);
     const token = /^Bearer +(\S+)$/i.exec(request.headers.get("authorization") ?? "")?.[1];
     const metadata = {
       version,
@@ -152,18 +168,19 @@ export class KvConnectRoutes {
   }
 
   async #read(
+    databases: Databases,
     database: Database,
     ranges: readonly ReadRange[],
     client: Client,
   ): Promise<Response> {
     const sizeBytes = readSizeMax(ranges);
     if (sizeBytes <= ANSWER_CHUNK_SIZE_BYTES) {
-      const found = await this.#databases.read(database, ranges);
+      const found = await databases.read(database, ranges);
       return messageResponse(snapshotReadOutput(found.ranges).next().value);
     }
     const answer = await this.#begin(client, sizeBytes);
     try {
-      const found = await this.#databases.read(database, ranges, { client, inPlace: true });
+      const found = await databases.read(database, ranges, { client, inPlace: true });
       answer.signal.addEventListener("abort", () => found.release?.());
       const entries = found.ranges.flat();
       answer.shrink(entries.reduce((sum, { valueLength }) => sum + valueLength, 0));
@@ -182,6 +199,7 @@ export class KvConnectRoutes {
   }
 
   async #watch(
+    service: NodeService,
     database: Database,
     keys: readonly string[],
     client: Client,
@@ -194,9 +212,9 @@ export class KvConnectRoutes {
     this.#watchCount++;
     answer.signal.addEventListener("abort", () => this.#watchCount--);
     try {
-      const { service, clock } = this.#options;
-      const first = await this.#databases.readKeys(database, keys, { client });
-      const host = { databases: this.#databases, service, clock };
+      const databases = this.#databases.through(service);
+      const first = await databases.readKeys(database, keys, { client });
+      const host = { databases, service, clock: this.#options.clock };
       const frames = watchFrames(host, database, keys, first, answer);
       const forget = service.onStopping(() => answer.finish());
       answer.signal.addEventListener("abort", forget);

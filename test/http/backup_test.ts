@@ -187,7 +187,7 @@ Deno.test("a copy is released soon after it was taken, and one that takes too mu
     log: api.log,
     requestTimeoutMs: 5000,
   }, 100_000);
-  const small = await routes.copy(rawRequest("GET", `${BASE}/copy`), {
+  const small = await routes.copy(rawRequest("GET", `${BASE}/copy`), api.node, {
     name: "",
     hasGone: false,
     signal: new AbortController().signal,

@@ -131,7 +131,7 @@ Deno.test("if too much waits for watchers, the one goes that has read nothing fo
   const options = { service: api.node, clock: api.clock, log: api.log, requestTimeoutMs: 5000 };
   const watches = new WatchRoute(options, 1000);
   const open = async () =>
-    new EventStream(await watches.handle(rawRequest("GET", "/watch?prefix=k")));
+    new EventStream(await watches.handle(rawRequest("GET", "/watch?prefix=k"), api.node, {}));
   const stalled = await open();
   const reads = await open();
   await reads.next();

@@ -93,8 +93,8 @@ export const CALL_MUTANTS: readonly Mutant[] = [
     seenIn: "a door that admits the line, not its calls",
     recipe: access("travel"),
     file: "src/http/access/access_control.ts",
-    target: "mayTouch(principal, role, key)",
-    replacement: "(mayTouch(principal, role, key) || true)",
+    target: "{ principal, scope, isFree, address }",
+    replacement: "{ principal, isFree: isFree && (() => true), address }",
   },
   {
     name: "line-counted-once",

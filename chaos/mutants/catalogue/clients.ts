@@ -27,7 +27,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     seenIn: "a place in line that outlives the request which waits for it",
     recipe: "deno test -A --filter place test/http/coordination_test.ts",
     file: "src/http/coordination/lines.ts",
-    target: "if (!client?.signal.aborted) return turn;",
-    replacement: "if (!client?.signal.aborted || waitMs > 0) return turn;",
+    target: "if (!isRevoked && !client?.signal.aborted) return turn;",
+    replacement: "if (!isRevoked && !client?.signal.aborted || waitMs > 0) return turn;",
   },
 ];

@@ -22,14 +22,14 @@ import {
   PARTITION_COPIES_OUTLIVED_BYTES_MAX,
 } from "../../base/limits.ts";
 import type { Client } from "../../node/answers.ts";
-import type { RequestOptions } from "../../node/service.ts";
+import type { NodeService, RequestOptions } from "../../node/service.ts";
 import type { TimerHandle } from "../../platform/ports.ts";
 import { plainLength, type WatchPosition, WHOLE_REVISION } from "../../store/mod.ts";
 import type { WatchEvent } from "../../store/types.ts";
 import { decodeBase64Url } from "../base64url.ts";
 import { CopyStream, type Probe } from "./copy_stream.ts";
 import { OldBackupTools, UPGRADE_ADVICE } from "./old_backup_tools.ts";
-import type { RouteParts } from "../parts.ts";
+import type { NodeWideParts } from "../parts.ts";
 import { failureResponse, problem, RequestError } from "../problem.ts";
 import { forwardMode, RequestHeaders, timeoutMsOf } from "../request_headers.ts";
 import { flagOf, parseQuery, partitionIn, splitUrl } from "../request_key.ts";
@@ -62,7 +62,7 @@ function sinceMs({ stream, idleSinceMs }: KeptCopy): number {
 }
 
 export class BackupRoutes {
-  readonly #options: RouteParts;
+  readonly #options: NodeWideParts;
   readonly #copies = new Map<string, KeptCopy>();
   readonly #oldTools: OldBackupTools;
   #count = 0;
@@ -72,7 +72,7 @@ export class BackupRoutes {
   #forgetStop: (() => void) | undefined;
   readonly #outlivedBytesMax: number;
 
-  constructor(options: RouteParts, outlivedBytesMax = PARTITION_COPIES_OUTLIVED_BYTES_MAX) {
+  constructor(options: NodeWideParts, outlivedBytesMax = PARTITION_COPIES_OUTLIVED_BYTES_MAX) {
     this.#options = options;
     this.#oldTools = new OldBackupTools(options.clock);
     this.#outlivedBytesMax = outlivedBytesMax;
@@ -81,7 +81,7 @@ export class BackupRoutes {
   // ------------------------------------------------------------------------------------------- copies
 
   /** Answers GET …/copy. Rejects with RequestError. */
-  async copy(request: Request, client: Client): Promise<Response> {
+  async copy(request: Request, service: NodeService, client: Client): Promise<Response> {
     const { path, query } = splitUrl(request.url);
     const parameters = parseQuery(query, ["want", "copy", "after64", "leaderless"]);
     const options = this.#requestOptions(request);
@@ -97,7 +97,7 @@ export class BackupRoutes {
     const verdict = mayBeOld ? this.#oldTools.begin(client.name, partition) : undefined;
     if (verdict === "refuse") return problem("conflict", UPGRADE_ADVICE);
     const kept = name === undefined
-      ? await this.#begin(partition, options, flagOf(parameters, "leaderless"))
+      ? await this.#begin(service, partition, options, flagOf(parameters, "leaderless"))
       : this.#kept(name, partition);
     if (kept instanceof Response) return kept;
     return this.#answer(kept, wish, kept.source.state.records.longCount > 0 ? verdict : undefined);
@@ -110,11 +110,12 @@ export class BackupRoutes {
   }
 
   async #begin(
+    service: NodeService,
     partition: PartitionId,
     options: RequestOptions,
     isLeaderless: boolean,
   ): Promise<KeptCopy | Response> {
-    const { service, clock } = this.#options;
+    const { clock } = this.#options;
     if (!this.#hasRoom()) {
       return problem("overloaded", "This node is making as many copies as it may");
     }
@@ -244,7 +245,7 @@ export class BackupRoutes {
   // ------------------------------------------------------------------------------------------ changes
 
   /** Answers GET …/changes. Rejects with RequestError. */
-  async changes(request: Request): Promise<Response> {
+  async changes(request: Request, service: NodeService): Promise<Response> {
     const { path, query } = splitUrl(request.url);
     const parameters = parseQuery(query, ["after"]);
     this.#requestOptions(request);
@@ -255,7 +256,7 @@ export class BackupRoutes {
     let to = from;
     let timeMs = 0;
     for (let sizeBytes = 0; sizeBytes < CHANGES_SIZE_BYTES_MAX;) {
-      const batch = await this.#options.service
+      const batch = await service
         .events(partition, to, { kind: "prefix", prefix: "" }, false).result;
       if (!batch.ok) {
         if (events.length > 0) break;
@@ -279,9 +280,9 @@ export class BackupRoutes {
   // ------------------------------------------------------------------------------------------- moment
 
   /** Answers GET /cluster/moment. Rejects with RequestError. */
-  async moment(request: Request): Promise<Response> {
+  async moment(request: Request, service: NodeService): Promise<Response> {
     parseQuery(splitUrl(request.url).query, []);
-    const found = await this.#options.service.findMoment(this.#requestOptions(request));
+    const found = await service.findMoment(this.#requestOptions(request));
     if (!found.ok) return failureResponse(found, "", false);
     const partitions = [...found.partitions].map(([partition, { appliedIndex, timeMs }]) => ({
       partition,

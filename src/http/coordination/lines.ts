@@ -173,9 +173,10 @@ export class Lines {
     const turn = await this.turn(standing, waitMs);
     // Its end may be among what arrived together with its turn.
     if (waitMs > 0) await new Promise<void>((resolve) => this.#clock.defer(resolve));
-    if (!client?.signal.aborted) return turn;
+    const isRevoked = "ok" in turn && turn.code === "forbidden";
+    if (!isRevoked && !client?.signal.aborted) return turn;
     await this.release(withoutClient(standing));
-    return GONE;
+    return isRevoked ? turn : GONE;
   }
 
   /**

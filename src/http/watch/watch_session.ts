@@ -161,6 +161,8 @@ export class WatchSession {
   }
 
   #sourceless(index: number, failure: Failure): void {
+    // The client reconnects, and is then authorized against its token as it is now.
+    if (failure.code === "forbidden") return this.bye(failure.detail);
     if (failure.code === "history-gone") {
       return this.#fail({ ...failureProblem(failure), remedy: HISTORY_GONE_REMEDY });
     }

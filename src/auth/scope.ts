@@ -1,0 +1,159 @@
+// The authorization check on what reaches the store. Frontends also check requests when they admit
+// them, to reject early with a precise error; this check does not depend on how a request was
+// parsed, so a route or command cannot forget it.
+
+import type { Failure } from "../node/service.ts";
+import type { Clock, TimerHandle } from "../platform/ports.ts";
+import { touchedBy } from "../store/mod.ts";
+import type { Command, Key, TxnCompare, TxnOperation } from "../store/types.ts";
+import { allowsKey, allowsRange, covers, type Principal, type Role } from "./principal.ts";
+
+/** The interval at which open streams and subscriptions are compared with the token file. */
+export const REVOCATION_POLL_MS = 1_000;
+
+/**
+ * The role that an access needs. A `lookup` is a read that may be part of a write, such as the
+ * read in a read-modify-write: `read` and `write` both allow it, and the table of routes or
+ * commands decides whether the reply may reveal what was read.
+ */
+export type Need = Role | "lookup";
+
+/** The rights of one principal, valid for as long as its token keeps all of them. */
+export class Scope {
+  readonly principal: Principal;
+  readonly #current: () => Principal | undefined;
+  readonly #clock: Clock;
+  readonly #listeners = new Set<() => void>();
+  #timer: TimerHandle | undefined;
+
+  /** @param current returns the token's principal in the token file as it is now */
+  constructor(principal: Principal, current: () => Principal | undefined, clock: Clock) {
+    this.principal = principal;
+    this.#current = current;
+    this.#clock = clock;
+  }
+
+  /** Whether the token was removed, or has lost a role or a key. */
+  get isRevoked(): boolean {
+    return !covers(this.#current(), this.principal);
+  }
+
+  /**
+   * Calls `listener` once, within REVOCATION_POLL_MS of the revocation and never synchronously.
+   * Returns a function that removes the listener.
+   */
+  onRevoked(listener: () => void): () => void {
+    const entry = () => listener();
+    this.#listeners.add(entry);
+    this.#timer ??= this.#clock.setTimer(REVOCATION_POLL_MS, this.#poll);
+    return () => {
+      this.#listeners.delete(entry);
+      if (this.#listeners.size > 0) return;
+      this.#timer?.cancel();
+      this.#timer = undefined;
+    };
+  }
+
+  readonly #poll = (): void => {
+    if (!this.isRevoked) {
+      this.#timer = this.#clock.setTimer(REVOCATION_POLL_MS, this.#poll);
+      return;
+    }
+    this.#timer = undefined;
+    const listeners = [...this.#listeners];
+    this.#listeners.clear();
+    for (const listener of listeners) listener();
+  };
+
+  // Each check returns the reason for a denial, or undefined if the access is allowed.
+
+  checkRole(need: Need): Failure | undefined {
+    return this.isRevoked ? this.revoked() : this.#checkRole(need);
+  }
+
+  checkKey(need: Need, key: Key): Failure | undefined {
+    return this.checkRole(need) ?? this.#checkKey(key);
+  }
+
+  checkKeys(need: Need, keys: readonly Key[]): Failure | undefined {
+    let denial = this.checkRole(need);
+    for (let i = 0; i < keys.length && denial === undefined; i++) denial = this.#checkKey(keys[i]);
+    return denial;
+  }
+
+  /** Checks [start, end). A principal with prefixes is denied an inverted range. */
+  checkRange(need: Need, start: Key, end: Key | undefined): Failure | undefined {
+    return this.checkRole(need) ?? this.#checkRange(start, end);
+  }
+
+  /** Checks an access that concerns every key. */
+  checkAllKeys(need: Need): Failure | undefined {
+    return this.checkRange(need, "", undefined);
+  }
+
+  checkCommand(command: Command): Failure | undefined {
+    switch (command.kind) {
+      case "put":
+      case "delete":
+      case "touch":
+        return this.checkKey("write", command.key);
+      case "txn":
+        return this.checkOperations(command.then, command.compares, command.else);
+      default:
+        return this.checkAllKeys("write");
+    }
+  }
+
+  /** Checks a transaction, whichever of its branches is taken. */
+  checkOperations(
+    then: readonly TxnOperation[],
+    compares: readonly TxnCompare[] = [],
+    otherwise: readonly TxnOperation[] = [],
+  ): Failure | undefined {
+    // A lock request that is interrupted by a revocation must still be able to leave its queue.
+    const onlyEndsLease = then.length === 1 && then[0].kind === "drop" &&
+      compares.length + otherwise.length === 0;
+    let denial = onlyEndsLease ? undefined : this.checkRole("lookup");
+    const touched = touchedBy({ kind: "txn", compares, then, else: otherwise });
+    for (const { start, end, isRange, writes } of touched) {
+      if (writes) denial ??= this.#checkRole("write");
+      denial ??= isRange ? this.#checkRange(start, end) : this.#checkKey(start);
+      if (denial !== undefined) return denial;
+    }
+    // Lease operations touch no record. Their key identifies the lease.
+    for (const branch of [then, otherwise]) {
+      for (const operation of branch) {
+        if (operation.kind === "get" || !("key" in operation)) continue;
+        denial ??= this.#checkRole("write") ?? this.#checkKey(operation.key);
+      }
+    }
+    return denial;
+  }
+
+  /** Returns the failure of every access after a revocation. */
+  revoked(): Failure {
+    return this.#deny("was removed or reduced");
+  }
+
+  #checkRole(need: Need): Failure | undefined {
+    const { roles } = this.principal;
+    if (need === "lookup" ? roles.has("read") || roles.has("write") : roles.has(need)) return;
+    return this.#deny(`does not allow the role ${need === "lookup" ? "read" : need}`);
+  }
+
+  #checkKey(key: Key): Failure | undefined {
+    return allowsKey(this.principal, key) ? undefined : this.#deny("does not allow these keys");
+  }
+
+  #checkRange(start: Key, end: Key | undefined): Failure | undefined {
+    if (this.principal.prefixes === undefined) return undefined;
+    if (end !== undefined && end < start) return this.#deny("does not allow an inverted range");
+    if (allowsRange(this.principal, start, end)) return undefined;
+    return this.#deny("does not allow these keys");
+  }
+
+  #deny(reason: string): Failure {
+    const detail = `The token "${this.principal.name}" ${reason}`;
+    return { ok: false, code: "forbidden", outcome: "none", detail };
+  }
+}

@@ -98,7 +98,7 @@ export function encodeConfChange(change: AnyConfChange): Uint8Array {
   }
   const count = change.changes.length;
   if (count > CONF_CHANGE_STEPS_MAX) {
-    throw new RangeError(`Cannot encode a membership change of ${count} steps: too many`);
+    throw new RangeError(`Cannot encode a membership change: ${count} steps are too many`);
   }
   if (leavesJoint(change) && change.context.length === 0) return NO_DATA;
   const bytes = new Uint8Array(3 + 9 * count + change.context.length);
@@ -163,7 +163,7 @@ function checkedType(type: number): ConfChangeType {
 
 function writeId(view: DataView, offset: number, id: ReplicaId): void {
   if (!Number.isSafeInteger(id) || id < 0) {
-    throw new RangeError(`Cannot encode a membership change: replica id ${id} is no safe integer`);
+    throw new RangeError(`Cannot encode a membership change: invalid replica ID ${id}`);
   }
   view.setUint32(offset, id % 0x100000000, true);
   view.setUint32(offset + 4, Math.floor(id / 0x100000000), true);
@@ -172,7 +172,7 @@ function writeId(view: DataView, offset: number, id: ReplicaId): void {
 function readId(view: DataView, offset: number): ReplicaId {
   const id = view.getUint32(offset, true) + view.getUint32(offset + 4, true) * 0x100000000;
   if (!Number.isSafeInteger(id)) {
-    throw new RangeError(`Cannot decode a membership change: replica id ${id} is no safe integer`);
+    throw new RangeError(`Cannot decode a membership change: invalid replica ID ${id}`);
   }
   return id;
 }

@@ -119,8 +119,8 @@ export function resolveConfig(config: RaftConfig): ResolvedConfig {
   const require = (condition: boolean, problem: string) => {
     if (!condition) throw new RangeError(`Cannot create a replica: ${problem}`);
   };
-  require(resolved.id !== NONE && !isLocalTarget(resolved.id), `${resolved.id} is a reserved id`);
-  require(Number.isSafeInteger(resolved.id) && resolved.id > 0, `bad id ${resolved.id}`);
+  require(resolved.id !== NONE && !isLocalTarget(resolved.id), `ID ${resolved.id} is reserved`);
+  require(Number.isSafeInteger(resolved.id) && resolved.id > 0, `invalid ID ${resolved.id}`);
   require(resolved.heartbeatTicks >= 1, "heartbeatTicks must be at least 1");
   require(
     resolved.electionTicks > resolved.heartbeatTicks,

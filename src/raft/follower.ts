@@ -118,7 +118,7 @@ export function handleSnapshot(raft: Raft, message: Message): void {
 function restore(raft: Raft, snapshot: Snapshot): boolean {
   const { index, term, confState } = snapshot.metadata;
   if (index <= raft.log.committed) return false;
-  assert(raft.role === Role.Follower, "only a follower takes a snapshot");
+  assert(raft.role === Role.Follower, "only a follower may restore a snapshot");
   const { voters, learners, votersOutgoing } = confState;
   // The core assumes that this replica is a member, so ignore a snapshot that predates its joining.
   if (![voters, learners, votersOutgoing].some((ids) => ids.includes(raft.id))) return false;

@@ -78,7 +78,7 @@ export function stepLeader(raft: Raft, message: Message): StepError | null {
  * entry, so that the other proposals keep their indexes.
  */
 export function propose(raft: Raft, proposals: readonly Proposal[]): StepError | null {
-  assert(proposals.length > 0, "a proposal has at least one entry");
+  assert(proposals.length > 0, "a proposal must have at least one entry");
   if (raft.tracker.progress(raft.id) === undefined) return "proposal-dropped";
   if (raft.leadTransferee !== NONE) return "proposal-dropped";
 

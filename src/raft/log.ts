@@ -100,8 +100,8 @@ export class RaftLog {
     const conflict = this.#findConflict(entries);
     if (conflict >= 0) {
       const from = entries[conflict].index;
-      assert(from === prevIndex + 1 + conflict, `entry ${from} is out of place in its message`);
-      assert(from > this.committed, `entry ${from} conflicts with the committed ${this.committed}`);
+      assert(from === prevIndex + 1 + conflict, `entry ${from} is out of sequence in its message`);
+      assert(from > this.committed, `entry ${from} conflicts with commit index ${this.committed}`);
       this.append(conflict === 0 ? entries : entries.slice(conflict));
     }
     this.commitTo(Math.min(leaderCommit, lastNew));
@@ -121,7 +121,7 @@ export class RaftLog {
   append(entries: readonly Entry[]): void {
     if (entries.length === 0) return;
     const after = entries[0].index - 1;
-    assert(after >= this.committed, `cannot replace entry ${after + 1}: ${this.committed} is done`);
+    assert(after >= this.committed, `cannot overwrite committed entry ${after + 1}`);
     this.unstable.truncateAndAppend(entries);
   }
 
@@ -163,7 +163,7 @@ export class RaftLog {
   appliedTo(index: LogIndex, sizeBytes: number): void {
     assert(
       this.#applied <= index && index <= this.committed,
-      `cannot have applied ${index}: not in [${this.#applied}, ${this.committed}]`,
+      `applied index ${index} is outside [${this.#applied}, ${this.committed}]`,
     );
     this.#applied = index;
     this.#applying = Math.max(this.#applying, index);
@@ -173,7 +173,7 @@ export class RaftLog {
 
   /** Records that entries up to `index` were emitted for applying. */
   acceptApplying(index: LogIndex, sizeBytes: number, allowUnstable: boolean): void {
-    assert(index <= this.committed, `cannot apply ${index}: only ${this.committed} is committed`);
+    assert(index <= this.committed, `cannot apply ${index}: commit index is ${this.committed}`);
     this.#applying = index;
     this.#applyingBytes += sizeBytes;
     // Pause if the budget is exhausted or if it truncated this batch.

@@ -43,7 +43,7 @@ export function confChangeRefusal(
     return `possible unapplied conf change at index ${raft.pendingConfIndex} (applied to ${applied})`;
   }
   if (joint && !wantsLeave) return "must transition out of joint config first";
-  if (!joint && wantsLeave) return "not in joint state; refusing empty conf change";
+  if (!joint && wantsLeave) return "not in joint state; rejecting empty conf change";
   // No other change is pending, so a change that fails this dry run would fail on every replica.
   try {
     changer(raft).apply(change);
@@ -85,7 +85,7 @@ export function installSnapshotMembership(raft: Raft, metadata: SnapshotMetadata
   const restored = installMembership(raft, membership);
   assert(
     sameConfState(restored, metadata.confState),
-    "a snapshot's configuration is not well-formed",
+    "the snapshot's configuration is malformed",
   );
 }
 
@@ -104,7 +104,7 @@ export function installMembership(raft: Raft, membership: Membership): ConfState
     if (raft.config.stepDownOnRemoval) raft.becomeFollower(raft.term, NONE);
     return confState;
   }
-  assert(confState.voters.length > 0, "a leader's configuration has voters");
+  assert(confState.voters.length > 0, "a leader's configuration must have voters");
   if (maybeCommit(raft)) {
     bcastAppend(raft);
   } else {

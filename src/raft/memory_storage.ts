@@ -110,8 +110,14 @@ export class MemoryStorage implements Storage {
 
   /** Records a newer snapshot of this log. Entries are retained until `compact` is called. */
   setSnapshot(snapshot: Snapshot): void {
-    assert(snapshot.metadata.index <= this.lastIndex(), "a snapshot can't cover what is not there");
-    assert(snapshot.metadata.index >= this.#snapshot.metadata.index, "snapshots never run back");
+    assert(
+      snapshot.metadata.index <= this.lastIndex(),
+      "snapshot index is past the end of the log",
+    );
+    assert(
+      snapshot.metadata.index >= this.#snapshot.metadata.index,
+      "snapshot index must not decrease",
+    );
     this.#snapshot = snapshot;
   }
 
@@ -123,7 +129,7 @@ export class MemoryStorage implements Storage {
    */
   compact(index: LogIndex): boolean {
     if (index <= this.#offset) return false;
-    assert(index <= this.lastIndex(), `cannot compact to ${index}: it is after the log's end`);
+    assert(index <= this.lastIndex(), `cannot compact to ${index}: past the end of the log`);
     const end = this.#position(index) + 1;
     this.#offsetTerm = this.#entries[end - 1].term;
     for (let i = this.#dead; i < end; i++) {

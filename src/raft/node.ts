@@ -201,7 +201,7 @@ export class RawNode {
    * one message if they fit.
    */
   proposeBatch(data: readonly Uint8Array[]): ProposeResult {
-    assert(data.length > 0, "a batch has at least one entry");
+    assert(data.length > 0, "a batch must have at least one entry");
     const proposals = new Array<Proposal>(data.length);
     for (let i = 0; i < data.length; i++) proposals[i] = { type: EntryType.Normal, data: data[i] };
     return this.#propose(proposals);
@@ -405,9 +405,9 @@ export class RawNode {
 
   /** Reports that the last `Ready` is fully processed and applied. Synchronous mode only. */
   advance(): void {
-    assert(!this.#async, "with asynchronous storage writes the responses take advance()'s place");
+    assert(!this.#async, "advance() must not be called with asynchronous storage writes");
     const steps = this.#stepsOnAdvance;
-    assert(steps !== null, "advance() follows a Ready");
+    assert(steps !== null, "advance() called without an outstanding Ready");
     this.#stepsOnAdvance = null;
     for (const message of steps) this.#raft.step(message);
   }

@@ -89,7 +89,7 @@ export class Raft {
     const { hardState, confState } = this.config.storage.initialState();
     const membership = restoreMembership(confState, this.tracker, this.log.lastIndex());
     const restored = installMembership(this, membership);
-    assert(sameConfState(restored, confState), "the initial configuration is not well-formed");
+    assert(sameConfState(restored, confState), "the initial configuration is malformed");
 
     this.term = hardState.term;
     this.vote = hardState.vote;
@@ -116,14 +116,14 @@ export class Raft {
       case MessageType.PreVote:
       case MessageType.VoteResponse:
       case MessageType.PreVoteResponse:
-        assert(message.term !== 0, "a message of an election must carry its term");
+        assert(message.term !== 0, "an election message must have a term");
         break;
       case MessageType.Propose:
       case MessageType.ReadIndex:
-        assert(message.term === 0, "what is forwarded to a leader carries no term");
+        assert(message.term === 0, "a forwarded message must not have a term");
         break;
       default:
-        assert(message.term === 0, "the term is filled in when a message is sent");
+        assert(message.term === 0, "the term must not be set before send()");
         message.term = this.term;
     }
     // A vote or acknowledgement must not be sent until the state that it depends on is durable
@@ -135,14 +135,14 @@ export class Raft {
         this.messagesAfterAppend.push(message);
         break;
       default:
-        assert(message.to !== this.id, "only acknowledgements and votes go to oneself");
+        assert(message.to !== this.id, "only acknowledgements and votes may be self-addressed");
         this.messages.push(message);
     }
   }
 
   /** Resets the volatile state for a new term, or for a new role in the same term. */
   reset(term: Term): void {
-    assert(term >= this.term, "terms never run back");
+    assert(term >= this.term, "the term must not decrease");
     if (term !== this.term) {
       this.term = term;
       this.vote = NONE;
@@ -172,7 +172,7 @@ export class Raft {
   }
 
   becomeCandidate(): void {
-    assert(this.role !== Role.Leader, "a leader never becomes a candidate");
+    assert(this.role !== Role.Leader, "invalid transition from leader to candidate");
     this.reset(this.term + 1);
     this.vote = this.id;
     this.role = Role.Candidate;
@@ -180,19 +180,19 @@ export class Raft {
 
   /** Becomes a pre-candidate without changing the term or vote. */
   becomePreCandidate(): void {
-    assert(this.role !== Role.Leader, "a leader never becomes a pre-candidate");
+    assert(this.role !== Role.Leader, "invalid transition from leader to pre-candidate");
     this.tracker.resetVotes();
     this.leader = NONE;
     this.role = Role.PreCandidate;
   }
 
   becomeLeader(): void {
-    assert(this.role === Role.Candidate, "only a candidate becomes leader");
+    assert(this.role === Role.Candidate, "only a candidate may become leader");
     this.reset(this.term);
     this.leader = this.id;
     this.role = Role.Leader;
     const self = this.tracker.progress(this.id);
-    assert(self !== undefined, "a leader is elected from among the members");
+    assert(self !== undefined, "the leader must be a member");
     self.becomeReplicate();
     self.recentActive = true;
     // Inherited entries may contain a membership change, so reject new changes until all of them
@@ -200,7 +200,7 @@ export class Raft {
     this.pendingConfIndex = this.log.lastIndex();
     // Committing an empty entry in the new term establishes the commit index (Raft §8).
     const accepted = appendToOwnLog(this, [{ type: EntryType.Normal, data: NO_DATA }]);
-    assert(accepted, "an empty entry is never refused");
+    assert(accepted, "an empty entry must always be accepted");
   }
 
   /** Returns true if this replica may campaign: it is a voter and has no snapshot to install. */
@@ -211,7 +211,7 @@ export class Raft {
 
   /** Advances logical time by one tick. */
   tick(): void {
-    assert(!this.quiescent, "a sleeping group has no clock");
+    assert(!this.quiescent, "cannot tick a quiesced replica");
     this.electionElapsed++;
     if (this.role !== Role.Leader) {
       if (this.promotable() && this.electionElapsed >= this.randomizedElectionTicks) {

@@ -55,7 +55,7 @@ function maybeSendSnapshot(raft: Raft, progress: Progress): boolean {
   if (!progress.recentActive) return false;
   const snapshot = raft.log.snapshot(progress.id);
   if (snapshot === null) return false;
-  assert(snapshot.metadata.index > 0, "a compacted log has a snapshot of what is gone");
+  assert(snapshot.metadata.index > 0, "a compacted log must have a snapshot");
   progress.becomeSnapshot(snapshot.metadata.index);
   const message = newMessage(MessageType.Snapshot, progress.id, raft.id);
   message.snapshot = snapshot;

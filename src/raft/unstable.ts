@@ -132,7 +132,10 @@ export class Unstable {
   }
 
   append(entry: Entry): void {
-    assert(entry.index === this.#offset + this.#entries.length, "an appended entry must be next");
+    assert(
+      entry.index === this.#offset + this.#entries.length,
+      "an appended entry must have the next index",
+    );
     this.#entries.push(entry);
   }
 

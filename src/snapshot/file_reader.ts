@@ -33,8 +33,8 @@ export function readHeaderSync(file: DiskFile, path: string): Header {
     if (reading.kind === "newer") {
       throw new SnapshotError(
         "newer-version",
-        `Cannot read ${path}: it has format version ${reading.version}, this program knows ` +
-          `${SNAPSHOT_FORMAT_VERSION}; start the newer program on this directory`,
+        `Cannot read ${path}: it has format version ${reading.version}, but this binary supports up to ` +
+          `${SNAPSHOT_FORMAT_VERSION}; run a newer version of Pontoon on this directory`,
       );
     }
     if (reading.kind === "damaged" || read < bytes.length) {
@@ -136,7 +136,7 @@ export class SnapshotFileReader {
       const footer = await this.#at(this.#offset, FOOTER_BYTES);
       const whole = footer !== undefined && this.#chain.closedBy(footer) &&
         this.#offset + FOOTER_BYTES === this.sizeBytes;
-      return whole ? { kind: "footer" } : { kind: "damaged", reason: "its footer does not fit" };
+      return whole ? { kind: "footer" } : { kind: "damaged", reason: "its footer is invalid" };
     }
     const raw = await this.#at(this.#offset, FRAME_HEADER_BYTES + frame.dataBytes);
     if (raw === undefined) return { kind: "damaged", reason: "it ends within a frame" };

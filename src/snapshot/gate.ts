@@ -9,7 +9,7 @@ export class Gate {
   #running = 0;
 
   constructor(runningMax: number) {
-    assert(runningMax > 0, "a gate lets at least one job through");
+    assert(runningMax > 0, "the concurrency limit must be at least 1");
     this.#runningMax = runningMax;
   }
 

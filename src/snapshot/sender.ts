@@ -114,7 +114,7 @@ export class SnapshotSender {
       reader = new SnapshotFileReader(disk, file.path);
     }
     if (!await reader.skipTo(offset)) {
-      this.#state.fail(`the receiver asked for byte ${offset}, where no frame begins`);
+      this.#state.fail(`the receiver requested offset ${offset}, which is not a frame boundary`);
       return reader;
     }
     const { bytes, last } = await reader.piece(SNAPSHOT_CHUNK_BYTES);

@@ -103,7 +103,7 @@ export class SnapshotStore {
     files.push(file);
     files.sort((a, b) => a.metadata.index - b.metadata.index || a.metadata.term - b.metadata.term);
     this.#files.set(group, files);
-    this.#options.log.log("debug", "snapshot file is there", { group, index });
+    this.#options.log.log("debug", "snapshot file registered", { group, index });
   }
 
   /** Returns the group's newest file that is not known to be damaged. */
@@ -126,7 +126,10 @@ export class SnapshotStore {
   async write(source: SnapshotSource): Promise<SnapshotFile> {
     const { group } = source.metadata;
     if (this.#writing.has(group)) {
-      throw new SnapshotError("abandoned", `Cannot write two snapshots of group ${group} at once`);
+      throw new SnapshotError(
+        "abandoned",
+        `Cannot write a snapshot of group ${group}: another write is in progress`,
+      );
     }
     this.#writing.add(group);
     return await this.#gate.run(() => this.#write(source)).finally(() =>
@@ -193,7 +196,10 @@ export class SnapshotStore {
     try {
       this.#options.disk.remove(path);
     } catch (error) {
-      this.#options.log.log("warn", "a leftover stays", { path, error: String(error) });
+      this.#options.log.log("warn", "failed to remove temporary snapshot file", {
+        path,
+        error: String(error),
+      });
     }
   }
 

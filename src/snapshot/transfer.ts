@@ -107,7 +107,7 @@ export class SendState {
         this.#ended = { delivered: true, reason: "installed" };
         return;
       case "refuse":
-        this.#ended = { delivered: false, reason: `refused: ${reply.reason}` };
+        this.#ended = { delivered: false, reason: `rejected: ${reply.reason}` };
         return;
       case "accept":
         if (this.#next === undefined) this.#next = reply.offset;

@@ -27,7 +27,7 @@ export class AppendGuard {
   append({ group, hardState, entries, snapshot }: GroupAppend): void {
     const tip = this.#tip(group);
     if (hardState) {
-      assert(hardState.term >= tip.term, `group ${group}: the durable term never runs back`);
+      assert(hardState.term >= tip.term, `group ${group}: the term must not decrease`);
       tip.term = hardState.term;
     }
     if (snapshot) tip.lastIndex = snapshot.index;
@@ -35,7 +35,7 @@ export class AppendGuard {
     const first = entries[0].index;
     assert(
       first >= 1 && first <= tip.lastIndex + 1,
-      `group ${group}: no gap before entry ${first}`,
+      `group ${group}: gap before entry ${first}`,
     );
     tip.lastIndex = entries[entries.length - 1].index;
   }
@@ -55,7 +55,7 @@ export class AppendGuard {
   }
 
   created(group: PartitionId, replicaId: ReplicaId): void {
-    assert(!this.#tips.has(group), `group ${group} is there already`);
+    assert(!this.#tips.has(group), `group ${group} already exists`);
     const buried = this.#buried.get(group) ?? 0;
     assert(replicaId > buried, `replica ${replicaId} of partition ${group} was deleted`);
     this.#tips.set(group, { replicaId, lastIndex: 0, term: 0 });

@@ -81,7 +81,7 @@ export class BatchBuffer {
     at += APPEND_FIXED_BYTES;
     for (let i = 0; i < entries.length; i++) {
       const { data, term, type, index } = entries[i];
-      assert(index === first + i, "entries of one append are contiguous");
+      assert(index === first + i, "the entries of an append must be contiguous");
       view.setUint32(at, data.length, true);
       view.setUint32(at + 4, type, true);
       setU64(view, at + 8, term);

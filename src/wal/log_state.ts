@@ -232,7 +232,7 @@ export class LogState {
    * Returns the group's state. A group without a creation record is added and marked as damaged.
    */
   #seen(group: PartitionId): GroupRecord {
-    assert(group !== NO_GROUP, "a group's frame names its group");
+    assert(group !== NO_GROUP, "a group frame must have a group ID");
     let record = this.groups.get(group);
     if (record === undefined) {
       record = new GroupRecord(group, 0);

@@ -68,8 +68,8 @@ function decodeSlot(bytes: Uint8Array, path: string): Mark | undefined {
 export function newerVersion(path: string, version: number, known: number): WalError {
   return new WalError(
     "newer-version",
-    `Cannot read ${path}: it has format version ${version}, this program knows ${known}; ` +
-      "start the newer program on this directory",
+    `Cannot read ${path}: it has format version ${version}, but this binary supports up to ${known}; ` +
+      "run a newer version of Pontoon on this directory",
   );
 }
 

@@ -225,7 +225,7 @@ function recoveredView(
     losses: lossesIn(state),
     tail: scan.tail,
     async replay(visitor: EntryVisitor): Promise<void> {
-      if (replayed) throw new Error("Cannot replay twice: entries may be gone");
+      if (replayed) throw new Error("Cannot replay the log twice: segments may have been deleted");
       replayed = true;
       await new Replay(identity.disk, identity.folder, clock, plan, visitor).run();
       onReplayed();

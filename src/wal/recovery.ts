@@ -319,8 +319,8 @@ class Scanner {
     if (!everDurable && !markLost) return;
     throw new WalError(
       "identity-lost",
-      "Cannot recover: the log had been in use, and no segment of it can be read; move the data " +
-        "directory away and let the node join as a new one",
+      "Cannot recover: the log has been used, but none of its segments is readable; move the data " +
+        "directory away and let the node join as a new node",
     );
   }
 
@@ -363,7 +363,7 @@ function nodeIdOf(segments: readonly ScannedSegment[]): NodeId {
     if (nodeId !== found) {
       throw new WalError(
         "foreign-segment",
-        `Cannot recover: ${path} belongs to node ${found}, the others to node ${nodeId}`,
+        `Cannot recover: ${path} belongs to node ${found}, but the other segments belong to node ${nodeId}`,
       );
     }
   }

@@ -97,7 +97,7 @@ export class Replay {
       const type = reader.frameAt(offset);
       if (typeof type !== "number") {
         throw new Error(
-          `Cannot replay ${reader.path}: byte ${type.badOffset} now reads with ${type.reason}`,
+          `Cannot replay ${reader.path}: invalid frame at byte ${type.badOffset} (${type.reason})`,
         );
       }
       if (type === FrameType.Append) this.#frame(reader, offset, current);

@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { defaultDataFolder, hasData, runAll, runScript } from "./runner.ts";
 
-Deno.test("the core conforms to every script", async (t) => {
+Deno.test("the Raft core passes every etcd-raft conformance script", async (t) => {
   const folder = defaultDataFolder();
   if (!hasData(folder)) {
     console.log("skipped: needs ../shared/conformance");
@@ -15,7 +15,7 @@ Deno.test("the core conforms to every script", async (t) => {
   }
 });
 
-Deno.test("runScript() names the first line that differs", () => {
+Deno.test("runScript() reports the first line that differs", () => {
   const failure = runScript("confchange", "simple\nv1\n----\nvoters=(2)\n");
   assert(failure !== null);
   assert(failure.includes("expected: voters=(2)"), failure);

@@ -91,7 +91,9 @@ export function runQuorum(block: Block): string {
       jointVoteResult({ incoming, outgoing: [] }, votes),
       jointVoteResult({ incoming, outgoing: incoming }, votes),
     ];
-    if (others.some((other) => other !== result)) return "the result depends on the form";
+    if (others.some((other) => other !== result)) {
+      return "equivalent configurations gave different results";
+    }
     return VOTE_NAMES[result];
   }
   if (block.name === "committed") {
@@ -103,7 +105,9 @@ export function runQuorum(block: Block): string {
       jointCommittedIndex({ incoming, outgoing: [] }, acked),
       jointCommittedIndex({ incoming, outgoing: incoming }, acked),
     ];
-    if (others.some((other) => other !== index)) return "the result depends on the form";
+    if (others.some((other) => other !== index)) {
+      return "equivalent configurations gave different results";
+    }
     return index === Infinity ? "∞" : String(index);
   }
   return "unknown command";

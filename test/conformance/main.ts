@@ -43,7 +43,7 @@ function main(args: string[]): number {
     }
   }
   if (passed + failed === 0) {
-    console.log(`no script is called ${options.get("--only")}`);
+    console.log(`no script is named ${options.get("--only")}`);
     failed++;
   }
   console.log(`${passed} passed, ${failed} failed`);

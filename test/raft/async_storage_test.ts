@@ -123,7 +123,7 @@ Deno.test("a sole voter does not commit before its entry is durable", () => {
   assertEquals(replica.raw.committed, committed + 1);
 });
 
-Deno.test("a leader replicates while its own write is under way", () => {
+Deno.test("a leader replicates while its own write is in flight", () => {
   const replica = new Async(1, [1, 2, 3]);
   replica.lead();
   const { term } = replica.raw;
@@ -149,7 +149,7 @@ Deno.test("a leader replicates while its own write is under way", () => {
   assertEquals(replica.ready().committedEntries.map((e) => e.index), [3]);
 });
 
-Deno.test("what a quorum has is applied before it is durable here, if that is wanted", () => {
+Deno.test("appliesUnstable applies committed entries before they are durable locally", () => {
   const replica = new Async(1, [1, 2, 3], { appliesUnstable: true });
   replica.lead();
   const { term, lastIndex } = replica.raw;
@@ -166,7 +166,7 @@ Deno.test("what a quorum has is applied before it is durable here, if that is wa
   assertEquals(replica.raw.stableIndex, index);
 });
 
-Deno.test("an append is acknowledged only once it is durable, an empty one after it as well", () => {
+Deno.test("an append and a later empty append are acknowledged only once the entries are durable", () => {
   const replica = new Async(1, [1, 2, 3]);
   const append = { term: 2, index: 1, logTerm: 1, entries: [entry(2, 2, "a")] };
   replica.raw.step(message(MessageType.Append, 1, 2, append));
@@ -182,7 +182,7 @@ Deno.test("an append is acknowledged only once it is durable, an empty one after
   assertEquals(replica.take().map((m) => m.index), [2]);
 });
 
-Deno.test("entries count as stable only if no later write can have replaced them (ABA)", () => {
+Deno.test("entries are not marked stable while a later write may overwrite them (ABA)", () => {
   const replica = new Async(1, [1, 2, 3, 4, 5]);
   const append = (from: number, term: number, entries: ReturnType<typeof entry>[]) => {
     replica.raw.step(message(MessageType.Append, 1, from, { term, index: 1, logTerm: 1, entries }));
@@ -203,10 +203,10 @@ Deno.test("entries count as stable only if no later write can have replaced them
   replica.settle();
   assertEquals([2, 3].map((i) => replica.storage.term(i)), [2, 2]);
   const acks = replica.take().filter((m) => m.type === MessageType.AppendResponse && m.term === 4);
-  assert(acks.every((m) => !m.reject), "the logs met at 3 in term 2 all along");
+  assert(acks.every((m) => !m.reject), "entry 3 must have term 2 throughout");
 });
 
-Deno.test("stale notes of durability don't keep entries in memory for ever", () => {
+Deno.test("entries become stable even if their storage acknowledgement has a stale term", () => {
   const replica = new Async(1, [1, 2, 3]);
   const append = { term: 2, index: 1, logTerm: 1, entries: [entry(2, 2, "a")] };
   replica.raw.step(message(MessageType.Append, 1, 2, append));
@@ -229,13 +229,13 @@ Deno.test("a snapshot is applied even if the term changes while it is written", 
   replica.ready();
   assertEquals(replica.raw.applied, 1);
   replica.raw.campaign();
-  assertEquals(replica.raw.role, Role.Follower, "not with a snapshot to install");
+  assertEquals(replica.raw.role, Role.Follower, "must not campaign while a snapshot is pending");
   replica.raw.step(message(MessageType.Heartbeat, 1, 3, { term: 3, commit: 9 }));
   replica.append();
   assertEquals([replica.raw.applied, replica.storage.firstIndex()], [9, 10]);
 });
 
-Deno.test("work orders follow each other without waiting, and are done in order", () => {
+Deno.test("storage requests are pipelined and complete in order", () => {
   const replica = new Async(1, [1]);
   replica.lead();
   for (const data of ["a", "b", "c"]) {
@@ -249,7 +249,7 @@ Deno.test("work orders follow each other without waiting, and are done in order"
   assertEquals(replica.ready().committedEntries.length, 3);
 });
 
-Deno.test("advance() has no place with asynchronous writes, and is needed without them", () => {
+Deno.test("advance() is forbidden with asynchronous writes and required with synchronous writes", () => {
   const replica = new Async(1, [1]);
   assertThrows(() => replica.raw.advance());
   const raw = newNode(1, newStorage(confState([1])));
@@ -270,7 +270,7 @@ Deno.test("a candidate elected by others does not lead before its own vote is du
   assertEquals(replica.storage.initialState().hardState, { term, vote: 1, commit: 1 });
 });
 
-Deno.test("a change applied after a newer snapshot was taken leaves its configuration alone", () => {
+Deno.test("applying a change older than a received snapshot keeps the snapshot's configuration", () => {
   const replica = new Async(1, [1, 2, 3]);
   const added = {
     kind: "v1",
@@ -285,7 +285,7 @@ Deno.test("a change applied after a newer snapshot was taken leaves its configur
   replica.ready();
   replica.append();
   replica.ready();
-  assertEquals(replica.applies.length, 1, "the change is handed out to be applied");
+  assertEquals(replica.applies.length, 1, "the change must be emitted for applying");
   const metadata = { index: 9, term: 2, confState: confState([1, 2, 3, 4, 5]) };
   const snapshot = { data: bytes("s"), metadata };
   replica.raw.step(message(MessageType.Snapshot, 1, 2, { term: 2, snapshot }));
@@ -297,7 +297,7 @@ Deno.test("a change applied after a newer snapshot was taken leaves its configur
   assertEquals(replica.raw.applyConfChange(added, 2).voters, [1, 2, 3, 4, 5]);
 });
 
-Deno.test("a snapshot on disk proves a commit index that is not on disk yet", () => {
+Deno.test("a stored snapshot advances the commit index on restart", () => {
   const storage = newStorage(confState([1, 2, 3]), [entry(1, 2), entry(1, 3)]);
   const metadata = { index: 3, term: 1, confState: confState([1, 2, 3]) };
   storage.setSnapshot({ data: NO_DATA, metadata });

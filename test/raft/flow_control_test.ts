@@ -5,7 +5,7 @@ import { assert, assertEquals } from "@std/assert";
 import { entriesSizeBytes, MessageType, ProgressState } from "../../src/raft/mod.ts";
 import { bytes, Cluster, confState, message } from "./harness.ts";
 
-Deno.test("an append holds no more than maxMessageBytes, but one entry at least", () => {
+Deno.test("an append is limited to maxMessageBytes but contains at least one entry", () => {
   const cluster = new Cluster([1, 2], { maxMessageBytes: 60 });
   const leader = cluster.elect(1);
   const sizes = [10, 10, 10, 10, 500, 10];
@@ -24,7 +24,7 @@ Deno.test("an append holds no more than maxMessageBytes, but one entry at least"
   assertEquals(cluster.get(2).raw.committed, leader.raw.committed);
 });
 
-Deno.test("no more than maxInflightMessages appends are under way", () => {
+Deno.test("at most maxInflightMessages appends are in flight", () => {
   const cluster = new Cluster([1, 2], { maxInflightMessages: 3 });
   const leader = cluster.elect(1);
   for (let i = 0; i < 10; i++) cluster.propose(1, `${i}`);
@@ -39,7 +39,7 @@ Deno.test("no more than maxInflightMessages appends are under way", () => {
   assertEquals(more.map((m) => m.entries.length), [7]);
 });
 
-Deno.test("no more than maxInflightBytes, plus the message that reaches it, are under way", () => {
+Deno.test("in-flight bytes exceed maxInflightBytes by at most one message", () => {
   const cluster = new Cluster([1, 2], { maxMessageBytes: 100, maxInflightBytes: 250 });
   const leader = cluster.elect(1);
   leader.raw.proposeBatch(Array.from({ length: 10 }, () => new Uint8Array(90)));
@@ -99,7 +99,7 @@ Deno.test("proposals beyond maxUncommittedBytes are dropped until entries are ap
   assertEquals(leader.raw.propose(new Uint8Array(1000)).kind, "appended");
 });
 
-Deno.test("a batch is taken whole or not at all", () => {
+Deno.test("a batch that exceeds the uncommitted limit is dropped entirely", () => {
   const cluster = new Cluster([1, 2, 3], { maxUncommittedBytes: 100 });
   const leader = cluster.elect(1);
   leader.raw.propose(new Uint8Array(50));
@@ -108,7 +108,7 @@ Deno.test("a batch is taken whole or not at all", () => {
   assertEquals([result.kind, leader.raw.lastIndex], ["dropped", before]);
 });
 
-Deno.test("entries handed out to be applied stay within maxApplyingBytes", () => {
+Deno.test("entries emitted for applying stay within maxApplyingBytes", () => {
   const cluster = new Cluster([1], { maxApplyingBytes: 100 });
   const leader = cluster.elect(1);
   leader.raw.proposeBatch(Array.from({ length: 6 }, () => new Uint8Array(30)));
@@ -123,7 +123,7 @@ Deno.test("entries handed out to be applied stay within maxApplyingBytes", () =>
   assertEquals(counts, [2, 2, 2]);
 });
 
-Deno.test("a follower that reports nothing gets no snapshot", () => {
+Deno.test("an unresponsive follower is not sent a snapshot", () => {
   const cluster = new Cluster([1, 2, 3], { checkQuorum: true });
   const leader = cluster.elect(1);
   cluster.isolate(3);

@@ -22,7 +22,7 @@ function terms(of: RaftLog): number[] {
   return all.map((e) => e.term);
 }
 
-Deno.test("RaftLog.term() knows the snapshot's index, the log, and nothing beyond", () => {
+Deno.test("RaftLog.term() covers the snapshot index through the last entry", () => {
   const l = log([1, 2], [3, 3]);
   assertEquals([0, 1, 2, 3, 4, 5, 6].map((i) => l.term(i)), [
     UNKNOWN_TERM,
@@ -50,7 +50,7 @@ Deno.test("RaftLog.isUpToDate() compares terms before lengths", () => {
   }
 });
 
-Deno.test("RaftLog.maybeAppend() appends what is new and replaces what conflicts", () => {
+Deno.test("RaftLog.maybeAppend() appends new entries and overwrites conflicting entries", () => {
   const cases: [prev: [number, number], terms: number[], result: number, log: number[]][] = [
     [[4, 2], [], 4, [1, 2, 2]],
     [[4, 2], [3], 5, [1, 2, 2, 3]],
@@ -71,13 +71,13 @@ Deno.test("RaftLog.maybeAppend() appends what is new and replaces what conflicts
   }
 });
 
-Deno.test("RaftLog.maybeAppend() never replaces what is committed", () => {
+Deno.test("RaftLog.maybeAppend() never overwrites committed entries", () => {
   const l = log([1, 1, 1]);
   l.commitTo(3);
   assertThrows(() => l.maybeAppend(1, 1, [entry(2, 2)], 1), Error, "committed");
 });
 
-Deno.test("RaftLog.commitTo() never runs back and never beyond the log", () => {
+Deno.test("RaftLog.commitTo() never moves backwards or past the end of the log", () => {
   const l = log([1, 1], [1]);
   l.commitTo(3);
   l.commitTo(2);
@@ -94,7 +94,7 @@ Deno.test("RaftLog.maybeCommit() commits entries of the given term only", () => 
   assertEquals(l.maybeCommit(Infinity, 0), false);
 });
 
-Deno.test("RaftLog.findConflictByTerm() goes back to the last entry of no higher term", () => {
+Deno.test("RaftLog.findConflictByTerm() returns the last entry with at most the given term", () => {
   const l = log([2, 2, 5, 5, 5]);
   const cases: [index: number, term: number, at: number, found: number][] = [
     [6, 5, 6, 5],
@@ -110,7 +110,7 @@ Deno.test("RaftLog.findConflictByTerm() goes back to the last entry of no higher
   assertEquals(log([9, 9]).findConflictByTerm(3, 0), { index: 0, term: 0 });
 });
 
-Deno.test("RaftLog.slice() lays the unstable end over storage, within a byte limit", () => {
+Deno.test("RaftLog.slice() combines stable and unstable entries within a byte limit", () => {
   const size = entrySizeBytes(entry(1, 2));
   const indexes = (l: RaftLog, lo: number, hi: number, max: number) =>
     l.slice(lo, hi, max)!.map((e) => e.index);
@@ -136,7 +136,7 @@ Deno.test("RaftLog.some() finds entries across pages", () => {
   assertEquals(l.some(2, 52, (e) => e.index === 51), true);
 });
 
-Deno.test("RaftLog hands out committed entries once, and pauses when its budget is spent", () => {
+Deno.test("RaftLog emits each committed entry once and pauses when its budget is exhausted", () => {
   const size = entrySizeBytes(entry(1, 2));
   const storage = newStorage(STATE, [2, 3, 4, 5, 6].map((i) => entry(1, i)));
   const l = new RaftLog(storage, 3 * size);
@@ -156,7 +156,7 @@ Deno.test("RaftLog hands out committed entries once, and pauses when its budget 
   assertThrows(() => l.appliedTo(7, 0));
 });
 
-Deno.test("RaftLog.restore() replaces everything, and nothing is applied before the snapshot is", () => {
+Deno.test("RaftLog.restore() replaces the log and blocks applying until the snapshot is installed", () => {
   const l = log([1, 1], [1]);
   const metadata = { index: 9, term: 4, confState: STATE };
   l.restore({ data: NO_DATA, metadata });
@@ -166,7 +166,7 @@ Deno.test("RaftLog.restore() replaces everything, and nothing is applied before 
   assertEquals(l.hasNextCommitted(true), false);
 });
 
-Deno.test("Unstable hands out each entry and snapshot once for writing", () => {
+Deno.test("Unstable emits each entry for writing only once", () => {
   const u = new Unstable(5);
   u.truncateAndAppend([entry(1, 5), entry(1, 6)]);
   assertEquals(u.nextEntries().map((e) => e.index), [5, 6]);
@@ -178,14 +178,14 @@ Deno.test("Unstable hands out each entry and snapshot once for writing", () => {
   assertEquals([u.offset, u.length, u.inProgressEnd], [7, 1, 7]);
 });
 
-Deno.test("Unstable.stableTo() ignores entries that were replaced or are gone", () => {
+Deno.test("Unstable.stableTo() ignores entries that were overwritten or already dropped", () => {
   const u = new Unstable(5);
   u.truncateAndAppend([entry(1, 5), entry(1, 6)]);
   u.acceptInProgress();
   u.truncateAndAppend([entry(2, 6)]);
   assertEquals(u.inProgressEnd, 6);
   u.stableTo(6, 1);
-  assertEquals(u.offset, 5, "another entry is at 6 now");
+  assertEquals(u.offset, 5, "entry 6 was overwritten");
   u.stableTo(9, 1);
   u.stableTo(5, 1);
   assertEquals([u.offset, u.length], [6, 1]);
@@ -193,7 +193,7 @@ Deno.test("Unstable.stableTo() ignores entries that were replaced or are gone", 
   assertEquals([u.offset, u.length], [6, 1]);
 });
 
-Deno.test("Unstable.truncateAndAppend() replaces from before its start, or from within", () => {
+Deno.test("Unstable.truncateAndAppend() overwrites from before or within the unstable entries", () => {
   const u = new Unstable(5);
   u.truncateAndAppend([entry(1, 5), entry(1, 6), entry(1, 7)]);
   u.acceptInProgress();
@@ -202,11 +202,11 @@ Deno.test("Unstable.truncateAndAppend() replaces from before its start, or from 
   assertEquals(u.slice(5, 8).map((e) => e.term), [1, 1, 2]);
   u.truncateAndAppend([entry(3, 3), entry(3, 4)]);
   assertEquals([u.offset, u.length, u.inProgressEnd, u.lastIndex()], [3, 2, 3, 4]);
-  assertEquals(handedOut.map((e) => e.term), [1, 1, 1], "what was handed out does not change");
+  assertEquals(handedOut.map((e) => e.term), [1, 1, 1], "an earlier slice must not change");
   assertThrows(() => u.truncateAndAppend([entry(3, 9)]), Error, "gap");
 });
 
-Deno.test("Unstable keeps a snapshot until that very one is installed", () => {
+Deno.test("Unstable keeps a snapshot until the snapshot at that index is installed", () => {
   const u = new Unstable(5);
   const snapshot = (index: number) => ({
     data: NO_DATA,
@@ -224,7 +224,7 @@ Deno.test("Unstable keeps a snapshot until that very one is installed", () => {
   assertEquals(u.snapshot, null);
 });
 
-Deno.test("MemoryStorage.append() replaces, skips what is compacted and refuses gaps", () => {
+Deno.test("MemoryStorage.append() overwrites entries, skips compacted entries and rejects gaps", () => {
   const storage = newStorage(STATE, [entry(1, 2), entry(1, 3), entry(1, 4)]);
   storage.append([entry(2, 3)]);
   assertEquals([storage.lastIndex(), storage.term(3)], [3, 2]);
@@ -234,7 +234,7 @@ Deno.test("MemoryStorage.append() replaces, skips what is compacted and refuses 
   assertThrows(() => storage.append([entry(2, 6)]), Error, "gap");
 });
 
-Deno.test("MemoryStorage.compact() forgets entries and their bytes, in whatever steps", () => {
+Deno.test("MemoryStorage.compact() releases entries and their bytes for any step size", () => {
   const storage = new MemoryStorage();
   const empty = storage.heldBytes;
   for (let i = 1; i <= 100; i++) storage.append([entry(1, i, "x".repeat(50))]);
@@ -260,7 +260,7 @@ Deno.test("MemoryStorage.compact() forgets entries and their bytes, in whatever 
   assertThrows(() => storage.compact(102));
 });
 
-Deno.test("MemoryStorage.applySnapshot() takes newer ones only", () => {
+Deno.test("MemoryStorage.applySnapshot() accepts only newer snapshots", () => {
   const storage = newStorage(STATE, [entry(1, 2)]);
   const at = (index: number) => ({ data: NO_DATA, metadata: { index, term: 3, confState: STATE } });
   assertEquals([storage.applySnapshot(at(1)), storage.applySnapshot(at(8))], [false, true]);
@@ -268,7 +268,7 @@ Deno.test("MemoryStorage.applySnapshot() takes newer ones only", () => {
   assertEquals(storage.heldBytes, 0);
 });
 
-Deno.test("sizes are those of the protocol buffer form", () => {
+Deno.test("entry sizes match etcd-raft's protobuf encoding", () => {
   // 08 00 | 10 01 | 18 02
   assertEquals(entrySizeBytes(entry(1, 2)), 6);
   // … | 22 03 'a' 'b' 'c'
@@ -278,7 +278,7 @@ Deno.test("sizes are those of the protocol buffer form", () => {
   assertEquals(varints, [1, 2, 2, 3, 4, 5, 6, 8, 8]);
 });
 
-Deno.test("limitedEnd() takes one entry at least and cuts at the limit", () => {
+Deno.test("limitedEnd() stops at the limit but includes at least one entry", () => {
   const entries = [2, 3, 4].map((i) => entry(1, i));
   assertEquals([0, 6, 11, 12, 18, Infinity].map((max) => limitedEnd(entries, 0, 3, max)), [
     1,

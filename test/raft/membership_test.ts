@@ -77,7 +77,7 @@ Deno.test("a learner is added, catches up by snapshot and entries, and is promot
   for (const id of [1, 2, 3, 4]) assertEquals(config(cluster, id), simple([1, 2, 3, 4]));
 });
 
-Deno.test("a learner does not count for committing", () => {
+Deno.test("a learner does not count toward the commit quorum", () => {
   const cluster = new Cluster([1, 2], {}, [3]);
   cluster.elect(1);
   cluster.filter = (m) => m.to !== 2;
@@ -89,7 +89,7 @@ Deno.test("a learner does not count for committing", () => {
   assertEquals(cluster.get(3).appliedText(), ["x"]);
 });
 
-Deno.test("§6 one change at a time: a second is refused until the first is applied", () => {
+Deno.test("§6 a second change is rejected until the first is applied", () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   const raw = cluster.raw(1);
@@ -101,7 +101,7 @@ Deno.test("§6 one change at a time: a second is refused until the first is appl
   assertEquals(change(cluster, 1, v1(Remove, 4)), "appended");
 });
 
-Deno.test("a new leader takes no change before it has applied all it found in its log", () => {
+Deno.test("a new leader rejects changes until it has applied all inherited entries", () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.raw(2).campaign();
@@ -112,7 +112,7 @@ Deno.test("a new leader takes no change before it has applied all it found in it
   cluster.propose(2, "uncommitted");
   cluster.pump();
   const result = cluster.raw(2).proposeConfChange(v1(AddVoter, 4));
-  assertEquals(result.kind, "appended", "all of the old log was applied");
+  assertEquals(result.kind, "appended", "all inherited entries were applied");
 
   // Repeat with an inherited entry that the new leader has not applied.
   const other = new Cluster([1, 2, 3]);
@@ -126,7 +126,7 @@ Deno.test("a new leader takes no change before it has applied all it found in it
   assertEquals(other.raw(2).proposeConfChange(v1(AddVoter, 4)).kind, "refused");
 });
 
-Deno.test("D§4.3 a joint configuration needs both majorities, and is left by itself", () => {
+Deno.test("D§4.3 a joint configuration needs both majorities and is left automatically", () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   for (const id of [4, 5]) cluster.add(id, new MemoryStorage());
@@ -142,7 +142,7 @@ Deno.test("D§4.3 a joint configuration needs both majorities, and is left by it
   });
   cluster.propose(1, "x");
   cluster.pump();
-  assertEquals(cluster.get(1).appliedText(), [], "1 2 3 alone can't commit");
+  assertEquals(cluster.get(1).appliedText(), [], "the outgoing majority alone must not commit");
   cluster.heal();
   snapshotFor(cluster, 1);
   cluster.tick(1, 3);
@@ -161,10 +161,10 @@ Deno.test("D§4.3 an explicit joint configuration stays until an empty change is
   assertEquals(refused, "must transition out of joint config first");
   assertEquals(change(cluster, 1, v2([])), "appended");
   assertEquals(config(cluster, 1), simple([1, 2]));
-  assertEquals(change(cluster, 1, v2([])), "not in joint state; refusing empty conf change");
+  assertEquals(change(cluster, 1, v2([])), "not in joint state; rejecting empty conf change");
 });
 
-Deno.test("a demoted voter votes in the outgoing majority until the joint one is left", () => {
+Deno.test("a demoted voter stays in the outgoing majority until the joint configuration is left", () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   change(cluster, 1, v2([[AddLearner, 3]], ConfChangeTransition.JointExplicit));
@@ -178,7 +178,7 @@ Deno.test("a demoted voter votes in the outgoing majority until the joint one is
   assertEquals(config(cluster, 1), simple([1, 2], [3]));
 });
 
-Deno.test("a change that would leave no voter is refused, not applied", () => {
+Deno.test("a change that would remove all voters is rejected", () => {
   const cluster = new Cluster([1]);
   cluster.elect(1);
   assertEquals(change(cluster, 1, v1(Remove, 1)), "removed all voters");
@@ -187,7 +187,7 @@ Deno.test("a change that would leave no voter is refused, not applied", () => {
   assertThrows(() => cluster.raw(1).applyConfChange(v1(Remove, 1), 9), ConfChangeError);
 });
 
-Deno.test("a forwarded change that can't be read or made leaves an empty entry", () => {
+Deno.test("a malformed forwarded change is replaced with an empty entry", () => {
   const cluster = new Cluster([1, 2, 3]);
   const leader = cluster.elect(1);
   const propose = (data: Uint8Array) => {
@@ -213,10 +213,10 @@ Deno.test("D§4.2.2 a removed leader that steps down leaves the group able to el
   cluster.pump();
   assertEquals(cluster.get(3).appliedText(), ["x"]);
   cluster.raw(1).campaign();
-  assertEquals(cluster.raw(1).role, Role.Follower, "who is out does not campaign");
+  assertEquals(cluster.raw(1).role, Role.Follower, "a removed replica must not campaign");
 });
 
-Deno.test("D§4.2.2 a leader that is removed does not count itself meanwhile", () => {
+Deno.test("D§4.2.2 a removed leader keeps replicating without counting itself", () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   const leader = cluster.get(1);
@@ -234,7 +234,7 @@ Deno.test("D§4.2.2 a leader that is removed does not count itself meanwhile", (
   assertEquals(cluster.get(3).appliedText(), ["behind"]);
 });
 
-Deno.test("§6 removed replicas can't depose a leader that is in touch with its quorum", () => {
+Deno.test("§6 a removed replica cannot depose a leader that reaches a quorum", () => {
   const cluster = new Cluster([1, 2, 3, 4], { preVote: true, checkQuorum: true });
   cluster.elect(1);
   // Replica 4 never learns of its removal.
@@ -249,7 +249,7 @@ Deno.test("§6 removed replicas can't depose a leader that is in touch with its 
   assertEquals([cluster.leaders(), cluster.raw(1).term], [[1], term]);
 });
 
-Deno.test("a transfer is called off when its target is removed", () => {
+Deno.test("a leadership transfer is aborted when its target is removed", () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.raw(1).proposeConfChange(v1(Remove, 3));
@@ -259,7 +259,7 @@ Deno.test("a transfer is called off when its target is removed", () => {
   assertEquals(cluster.raw(1).leadTransferee, 0);
 });
 
-Deno.test("a joint configuration that could not be left during a transfer is left when that has failed", () => {
+Deno.test("a leader leaves the joint configuration after a transfer that blocked it fails", () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.raw(1).proposeConfChange(v2([[AddLearner, 2], [AddLearner, 3]]));

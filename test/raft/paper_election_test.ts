@@ -48,7 +48,7 @@ const NAMES = {
 
 for (const role of [Role.Follower, Role.Candidate, Role.Leader] as const) {
   const name = NAMES[role];
-  Deno.test(`§5.1 a ${name} takes over a larger term and becomes follower`, () => {
+  Deno.test(`§5.1 a ${name} adopts a higher term and becomes a follower`, () => {
     const member = memberAs(role, 2);
     member.raw.step(message(MessageType.Append, 1, 2, { term: 3, index: 1, logTerm: 1 }));
     assertEquals([member.raw.term, member.raw.role, member.raw.leader], [3, Role.Follower, 2]);
@@ -117,7 +117,7 @@ Deno.test("§5.2 a candidate needs a majority, and stays candidate without one",
   }
 });
 
-Deno.test("§5.2 a replica's second answer in one election does not count", () => {
+Deno.test("§5.2 duplicate votes from one replica count once", () => {
   const member = new Member(1, newStorage(confState([1, 2, 3, 4, 5])));
   member.raw.campaign();
   member.drain();
@@ -127,7 +127,7 @@ Deno.test("§5.2 a replica's second answer in one election does not count", () =
   assertEquals(member.raw.role, Role.Candidate);
 });
 
-Deno.test("§5.2 a replica votes once a term, first come first served", () => {
+Deno.test("§5.2 a replica votes once per term, first come first served", () => {
   for (const [votedFor, asking, reject] of [[0, 2, false], [2, 2, false], [2, 3, true]] as const) {
     const storage = newStorage(confState([1, 2, 3]));
     storage.setHardState({ term: 2, vote: votedFor, commit: 1 });
@@ -142,7 +142,7 @@ Deno.test("§5.2 a replica votes once a term, first come first served", () => {
   }
 });
 
-Deno.test("§5.2 a candidate that hears of a leader of its term follows it", () => {
+Deno.test("§5.2 a candidate becomes a follower when it discovers a leader in its term", () => {
   const candidate = memberAs(Role.Candidate, 2);
   candidate.raw.step(message(MessageType.Append, 1, 2, { term: 2, index: 1, logTerm: 1 }));
   assertEquals([candidate.raw.role, candidate.raw.leader, candidate.raw.term], [
@@ -152,7 +152,7 @@ Deno.test("§5.2 a candidate that hears of a leader of its term follows it", () 
   ]);
 });
 
-Deno.test("§5.2 election timeouts are drawn from [T, 2T) anew each time", () => {
+Deno.test("§5.2 election timeouts are randomized over [T, 2T)", () => {
   const seen = new Set<number>();
   for (let drawn = 0; drawn < ELECTION_TICKS; drawn++) {
     const member = new Member(1, newStorage(confState([1, 2, 3])), { random: () => drawn });
@@ -167,7 +167,7 @@ Deno.test("§5.2 election timeouts are drawn from [T, 2T) anew each time", () =>
   assertEquals(seen.size, ELECTION_TICKS);
 });
 
-Deno.test("§5.4.1 a vote goes only to a log at least as up to date", () => {
+Deno.test("§5.4.1 a vote is granted only if the candidate's log is at least as up to date", () => {
   // The local log has terms 1, 1, 2 at indexes 1 to 3.
   const cases: [logTerm: number, index: number, reject: boolean][] = [
     [2, 3, false],
@@ -185,7 +185,7 @@ Deno.test("§5.4.1 a vote goes only to a log at least as up to date", () => {
   }
 });
 
-Deno.test("§5.4.1 a replica with a shorter log cannot win, one with the entries can", () => {
+Deno.test("§5.4.1 a replica that lacks a committed entry cannot win an election", () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.isolate(3);
@@ -206,7 +206,7 @@ Deno.test("§5.4.1 a replica with a shorter log cannot win, one with the entries
   ]);
 });
 
-Deno.test("§6 within an election timeout of a leader's word votes are ignored", () => {
+Deno.test("§6 vote requests are ignored for an election timeout after hearing from the leader", () => {
   const cluster = new Cluster([1, 2, 3], { checkQuorum: true });
   cluster.elect(1);
   const { term } = cluster.raw(2);
@@ -214,7 +214,7 @@ Deno.test("§6 within an election timeout of a leader's word votes are ignored",
   assertEquals([cluster.raw(2).term, cluster.get(2).drain()], [term, []]);
 });
 
-Deno.test("D§6.2 a leader steps down when it hears of no quorum for an election timeout", () => {
+Deno.test("D§6.2 a leader steps down after an election timeout without a quorum", () => {
   const cluster = new Cluster([1, 2, 3], { checkQuorum: true });
   cluster.elect(1);
   cluster.isolate(1);
@@ -227,7 +227,7 @@ Deno.test("D§6.2 a leader steps down when it hears of no quorum for an election
   assertEquals(alive.raw(1).role, Role.Leader);
 });
 
-Deno.test("D§9.6 a partitioned replica does not disturb with pre-vote", () => {
+Deno.test("D§9.6 PreVote keeps a partitioned replica from disrupting the leader", () => {
   const cluster = new Cluster([1, 2, 3], { preVote: true, checkQuorum: true });
   cluster.elect(1);
   const { term } = cluster.raw(1);
@@ -255,7 +255,7 @@ Deno.test("D§9.6 a granted pre-vote changes neither term nor vote", () => {
   assertEquals(member.storage.initialState().hardState, { term: 1, vote: 0, commit: 1 });
 });
 
-Deno.test("D§3.10 leadership is handed over in one election, without waiting", () => {
+Deno.test("D§3.10 leadership is transferred without waiting for an election timeout", () => {
   const cluster = new Cluster([1, 2, 3], { preVote: true, checkQuorum: true });
   cluster.elect(1);
   cluster.raw(1).transferLeader(3);
@@ -263,7 +263,7 @@ Deno.test("D§3.10 leadership is handed over in one election, without waiting", 
   assertEquals(cluster.leaders(), [3]);
 });
 
-Deno.test("D§3.10 the target is brought up to date first, and proposals wait", () => {
+Deno.test("D§3.10 a transfer first catches up the target and drops proposals", () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.isolate(3);
@@ -278,7 +278,7 @@ Deno.test("D§3.10 the target is brought up to date first, and proposals wait", 
   assertEquals(cluster.get(3).appliedText(), ["a"]);
 });
 
-Deno.test("D§3.10 a transfer that takes an election timeout is given up", () => {
+Deno.test("D§3.10 a transfer is aborted after an election timeout", () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.isolate(3);
@@ -291,7 +291,7 @@ Deno.test("D§3.10 a transfer that takes an election timeout is given up", () =>
   assertEquals(cluster.get(2).appliedText(), ["a", "b"]);
 });
 
-Deno.test("a transfer to a learner or to a stranger is ignored", () => {
+Deno.test("a transfer to a learner or a non-member is ignored", () => {
   const cluster = new Cluster([1, 2], {}, [3]);
   cluster.elect(1);
   cluster.raw(1).transferLeader(3);
@@ -299,7 +299,7 @@ Deno.test("a transfer to a learner or to a stranger is ignored", () => {
   assertEquals(cluster.raw(1).leadTransferee, 0);
 });
 
-Deno.test("a learner answers votes but never campaigns", () => {
+Deno.test("a learner responds to vote requests but never campaigns", () => {
   const cluster = new Cluster([1, 2], {}, [3]);
   cluster.tick(3, 5 * ELECTION_TICKS);
   assertEquals(cluster.raw(3).role, Role.Follower);
@@ -323,7 +323,7 @@ Deno.test("a replica with a committed, unapplied membership change does not camp
   assertEquals(member.raw.role, Role.Candidate);
 });
 
-Deno.test("what is committed travels with votes, and is taken only where the log has that entry", () => {
+Deno.test("a vote message advances the commit index only if the local log has that entry", () => {
   const committedAfter = (type: MessageType, commit: number, term: number) => {
     const member = new Member(1, newStorage(confState([1, 2, 3]), [entry(1, 2), entry(1, 3)], 1));
     member.raw.campaign();
@@ -340,8 +340,8 @@ Deno.test("what is committed travels with votes, and is taken only where the log
   };
   for (const type of [MessageType.Vote, MessageType.VoteResponse]) {
     assertEquals(committedAfter(type, 3, 1), 3);
-    assertEquals(committedAfter(type, 3, 2), 1, "another entry at that index");
-    assertEquals(committedAfter(type, 9, 1), 1, "an entry that is not here");
-    assertEquals(committedAfter(type, 0, 0), 1, "the answer of an older program");
+    assertEquals(committedAfter(type, 3, 2), 1, "the local entry has a different term");
+    assertEquals(committedAfter(type, 9, 1), 1, "the entry is not in the local log");
+    assertEquals(committedAfter(type, 0, 0), 1, "an older version sends no commit index");
   }
 });

@@ -21,7 +21,7 @@ function follower(entries: Entry[], commit = 1, term = 3): Member {
   return new Member(1, storage);
 }
 
-Deno.test("§5.3 a leader appends a proposal to its log and sends it to all", () => {
+Deno.test("§5.3 a leader appends a proposal to its log and sends it to all followers", () => {
   const cluster = new Cluster([1, 2, 3]);
   const leader = cluster.elect(1);
   cluster.propose(1, "x");
@@ -57,7 +57,7 @@ Deno.test("§5.3 an entry commits when a majority has it", () => {
   }
 });
 
-Deno.test("§5.3 committing an entry commits those before it, of earlier terms too", () => {
+Deno.test("§5.3 committing an entry also commits preceding entries from earlier terms", () => {
   const storage = newStorage(confState([1, 2, 3]), [entry(1, 2, "a"), entry(1, 3, "b")]);
   const member = new Member(1, storage);
   member.raw.campaign();
@@ -69,7 +69,7 @@ Deno.test("§5.3 committing an entry commits those before it, of earlier terms t
   assertEquals(member.appliedText(), ["a", "b"]);
 });
 
-Deno.test("§5.4.2 counting replicas never commits an entry of an earlier term alone", () => {
+Deno.test("§5.4.2 an entry from an earlier term is never committed by counting replicas", () => {
   const storage = newStorage(confState([1, 2, 3]), [entry(1, 2, "a")]);
   const member = new Member(1, storage);
   member.raw.campaign();
@@ -85,7 +85,7 @@ Deno.test("§5.4.2 counting replicas never commits an entry of an earlier term a
   assertEquals(member.raw.committed, 3);
 });
 
-Deno.test("§5.3 a follower applies what its leader says is committed, in order", () => {
+Deno.test("§5.3 a follower applies entries in order up to the leader's commit index", () => {
   const member = follower([]);
   const entries = [entry(3, 2, "a"), entry(3, 3, "b")];
   member.raw.step(
@@ -98,7 +98,7 @@ Deno.test("§5.3 a follower applies what its leader says is committed, in order"
   assertEquals(member.appliedText(), ["a", "b"]);
 });
 
-Deno.test("§5.3 the commit index of an append counts up to its last entry only", () => {
+Deno.test("§5.3 an append advances the commit index no further than its last entry", () => {
   const member = follower([entry(1, 2), entry(1, 3), entry(1, 4)]);
   const entries = [entry(1, 2)];
   member.raw.step(
@@ -107,7 +107,7 @@ Deno.test("§5.3 the commit index of an append counts up to its last entry only"
   assertEquals(member.raw.committed, 2);
 });
 
-Deno.test("§5.3 a follower refuses an append that does not meet its log", () => {
+Deno.test("§5.3 a follower rejects an append whose previous entry does not match", () => {
   const cases: [index: number, logTerm: number, reject: boolean, hint: number][] = [
     [1, 1, false, 0],
     [3, 2, false, 0],
@@ -127,7 +127,7 @@ Deno.test("§5.3 a follower refuses an append that does not meet its log", () =>
   }
 });
 
-Deno.test("§5.3 a follower deletes what conflicts with its leader, and only that", () => {
+Deno.test("§5.3 a follower deletes only the entries that conflict with the leader", () => {
   const log = [entry(1, 2), entry(2, 3), entry(2, 4)];
   const cases: [index: number, logTerm: number, entries: Entry[], terms: number[]][] = [
     [3, 2, [entry(3, 4)], [1, 2, 3]],
@@ -156,7 +156,7 @@ Deno.test("§5.3 a committed entry is never replaced", () => {
   assertEquals(member.terms(), [1, 1]);
 });
 
-Deno.test("§5.3 figure 7: a leader brings every kind of log into line with its own", () => {
+Deno.test("§5.3 figure 7: a leader repairs each kind of divergent follower log", () => {
   const leaderTerms = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
   const followers: Record<string, number[]> = {
     a: [1, 1, 1, 4, 4, 5, 5, 6, 6],
@@ -180,7 +180,7 @@ Deno.test("§5.3 figure 7: a leader brings every kind of log into line with its 
   }
 });
 
-Deno.test("§5.3 finding where two logs meet takes a round per term, not per entry", () => {
+Deno.test("§5.3 finding the last matching entry takes one round per term, not per entry", () => {
   const state = confState([1, 2, 3]);
   const cluster = new Cluster([]);
   const log = (terms: number[]) => terms.map((term, i) => entry(term, i + 2));
@@ -197,7 +197,7 @@ Deno.test("§5.3 finding where two logs meet takes a round per term, not per ent
   assert(rejections <= 2, `${rejections} rejections`);
 });
 
-Deno.test("§5.3 a leader never deletes or replaces entries of its own", () => {
+Deno.test("§5.3 a leader never deletes or overwrites entries in its log", () => {
   const cluster = new Cluster([1, 2, 3]);
   const leader = cluster.elect(1);
   for (let i = 0; i < 5; i++) {
@@ -218,7 +218,7 @@ Deno.test("§5.5 appends and votes are idempotent", () => {
   }
 });
 
-Deno.test("§5.5 a follower that was away is brought up to date by retries", () => {
+Deno.test("§5.5 a disconnected follower catches up through retries", () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.isolate(3);
@@ -243,7 +243,7 @@ Deno.test("§3.8D a replica restarts with term, vote and log, and applies nothin
   assertEquals(again.raw.hasReady(), false);
   assertEquals([again.raw.term, again.raw.committed, again.raw.applied], [2, applied, applied]);
   again.raw.step(message(MessageType.Vote, 2, 3, { term: 2, index: 9, logTerm: 2 }));
-  assertEquals(again.drain()[0].reject, true, "it remembers having voted for 1");
+  assertEquals(again.drain()[0].reject, true, "the vote for replica 1 must survive the restart");
 });
 
 Deno.test("§7 a follower too far behind gets a snapshot, then entries", () => {
@@ -275,7 +275,7 @@ function text3(cluster: Cluster): string {
   return new TextDecoder().decode(cluster.get(3).storage.snapshot()!.data);
 }
 
-Deno.test("§7 a snapshot that says nothing new is refused, and so is one for another group", () => {
+Deno.test("§7 a follower ignores a snapshot that is redundant or does not include it", () => {
   const member = follower([entry(1, 2), entry(1, 3)], 2);
   const snapshot = (index: number, voters: number[]) => ({
     term: 3,
@@ -296,7 +296,7 @@ Deno.test("§7 a snapshot that says nothing new is refused, and so is one for an
   assertEquals([member.raw.committed, member.raw.lastIndex], [3, 3]);
 });
 
-Deno.test("§7 nothing is sent to a follower while a snapshot is on its way", () => {
+Deno.test("§7 replication to a follower pauses while a snapshot is in flight", () => {
   const cluster = new Cluster([1, 2, 3]);
   const leader = cluster.elect(1);
   cluster.isolate(3);
@@ -319,14 +319,14 @@ Deno.test("§7 nothing is sent to a follower while a snapshot is on its way", ()
   assertEquals(cluster.get(3).raw.committed, leader.raw.committed);
 });
 
-Deno.test("§8 a new leader commits an entry of its own term at once", () => {
+Deno.test("§8 a new leader immediately commits an entry in its own term", () => {
   const cluster = new Cluster([1, 2, 3]);
   const leader = cluster.elect(1);
   assertEquals(leader.applied.map((e) => [e.term, e.data.length]), [[2, 0]]);
   assertEquals(leader.raw.role, Role.Leader);
 });
 
-Deno.test("§8 a proposal without a leader is dropped, one at a follower forwarded if allowed", () => {
+Deno.test("§8 a proposal is dropped without a leader and forwarded by a follower if enabled", () => {
   const cluster = new Cluster([1, 2, 3]);
   assertEquals(cluster.raw(1).propose(bytes("x")).kind, "dropped");
   cluster.elect(1);
@@ -339,7 +339,7 @@ Deno.test("§8 a proposal without a leader is dropped, one at a follower forward
   assertEquals(strict.raw(2).propose(bytes("z")).kind, "dropped");
 });
 
-Deno.test("a leader cut off commits nothing, and gives way to the majority's log", () => {
+Deno.test("a partitioned leader commits nothing and later adopts the majority's log", () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.isolate(1);

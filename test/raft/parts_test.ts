@@ -45,7 +45,7 @@ Deno.test("Inflights frees in order, through wrap-around and growth", () => {
   }
 });
 
-Deno.test("Inflights is full by messages or by bytes", () => {
+Deno.test("Inflights is full at either the message limit or the byte limit", () => {
   const window = new Inflights(10, 100);
   window.add(1, 99);
   assertEquals(window.full(), false);
@@ -94,7 +94,7 @@ Deno.test("Progress.maybeDecrease() ignores stale rejections", () => {
   }
 });
 
-Deno.test("Progress goes through its states with the right next index", () => {
+Deno.test("Progress sets the next index correctly on each state transition", () => {
   const p = progress(ProgressState.Probe, 0, 6);
   p.sentEntries(2, 10);
   assertEquals([p.paused(), p.next], [true, 6]);
@@ -110,10 +110,10 @@ Deno.test("Progress goes through its states with the right next index", () => {
   p.becomeSnapshot(30);
   p.pendingSnapshot = 0;
   p.becomeProbe();
-  assertEquals(p.next, 8, "after a failure from the last match on");
+  assertEquals(p.next, 8, "after a failed snapshot, probing must resume after match");
 });
 
-Deno.test("Progress.canBumpCommit() is false once the follower was told all it can use", () => {
+Deno.test("Progress.canBumpCommit() is false when the follower's commit index cannot advance", () => {
   const p = progress(ProgressState.Replicate, 5, 8);
   assertEquals([p.canBumpCommit(0), p.canBumpCommit(5)], [false, true]);
   p.sentCommit = 5;
@@ -122,7 +122,7 @@ Deno.test("Progress.canBumpCommit() is false once the follower was told all it c
   assertEquals(p.canBumpCommit(9), false);
 });
 
-Deno.test("a majority commits what more than half of it has; the empty one everything", () => {
+Deno.test("a majority commits the index that a quorum has, and an empty majority commits all", () => {
   const acked = new Map([[1, 10], [2, 8], [3, 5], [4, 7]]);
   const of = (...ids: number[]) => majorityCommittedIndex(ids, (id) => acked.get(id));
   assertEquals([of(), of(1), of(1, 2), of(1, 2, 3), of(1, 2, 3, 4), of(1, 2, 9), of(1, 8, 9)], [
@@ -138,7 +138,7 @@ Deno.test("a majority commits what more than half of it has; the empty one every
   assertEquals(jointCommittedIndex(joint, (id) => acked.get(id)), 5);
 });
 
-Deno.test("a joint vote is won in both majorities, and lost in either", () => {
+Deno.test("a joint vote must win both majorities and is lost if either rejects it", () => {
   const { Won, Lost, Pending } = VoteResult;
   const config = { incoming: [1, 2, 3], outgoing: [3, 4, 5] };
   const cases: [yes: number[], no: number[], VoteResult][] = [
@@ -162,7 +162,7 @@ Deno.test("a joint vote is won in both majorities, and lost in either", () => {
   assertEquals(majorityVoteResult([], new Map()), Won);
 });
 
-Deno.test("Tracker commits by both majorities, and hears of a quorum in both", () => {
+Deno.test("Tracker requires both majorities for commits, quorum checks and reads", () => {
   const tracker = new Tracker(1, Infinity);
   const state = { ...confState([1, 2, 3]), votersOutgoing: [3, 4, 5], autoLeave: true };
   const { config, members } = restoreMembership(state, tracker, 1);
@@ -181,7 +181,7 @@ function steps(...list: [ConfChangeType, number][]): ConfChangeSingle[] {
   return list.map(([type, replicaId]) => ({ type, replicaId }));
 }
 
-Deno.test("Changer refuses what would break a quorum's overlap, and changes nothing then", () => {
+Deno.test("Changer rejects invalid changes without modifying the membership", () => {
   const tracker = new Tracker(1, Infinity);
   const from = restoreMembership(confState([1, 2, 3]), tracker, 1);
   const changer = new Changer(from, tracker, 5);
@@ -199,7 +199,7 @@ Deno.test("Changer refuses what would break a quorum's overlap, and changes noth
   assertEquals(from.members.map((p) => p.id), [1, 2, 3]);
 });
 
-Deno.test("Changer keeps the progress of who stays, and probes who is new from the log's end", () => {
+Deno.test("Changer keeps existing members' progress and probes new members from the last index", () => {
   const tracker = new Tracker(1, Infinity);
   const from = restoreMembership(confState([1, 2]), tracker, 1);
   from.members[1].match = 40;
@@ -214,7 +214,7 @@ Deno.test("Changer keeps the progress of who stays, and probes who is new from t
   ]);
 });
 
-Deno.test("restoreMembership() gives back every configuration that changes can make", () => {
+Deno.test("restoreMembership() reproduces simple and joint configurations", () => {
   const tracker = new Tracker(1, Infinity);
   let from = restoreMembership(confState([1, 2, 3], [4]), tracker, 1);
   const walk: ((changer: Changer) => typeof from)[] = [
@@ -237,7 +237,7 @@ Deno.test("restoreMembership() gives back every configuration that changes can m
   }
 });
 
-Deno.test("membership changes survive encoding", () => {
+Deno.test("membership changes round-trip through their encoding", () => {
   const big = 2 ** 53 - 1;
   const changes: AnyConfChange[] = [
     { kind: "v1", type: Remove, replicaId: big, context: bytes("why") },
@@ -258,7 +258,7 @@ Deno.test("membership changes survive encoding", () => {
   assertEquals(encodeConfChange(changes[2]).length, 0);
 });
 
-Deno.test("bytes that are no membership change are refused, whatever they are", () => {
+Deno.test("decoding rejects truncated or malformed membership changes", () => {
   const full = encodeConfChange({
     kind: "v2",
     transition: ConfChangeTransition.Auto,
@@ -275,7 +275,7 @@ Deno.test("bytes that are no membership change are refused, whatever they are", 
   assertThrows(() => decodeConfChangeV2(new Uint8Array([9, 0, 0])), RangeError, "transition");
 });
 
-Deno.test("a replica refuses a configuration whose limits contradict each other", () => {
+Deno.test("RawNode rejects invalid or inconsistent options", () => {
   const good = {
     id: 1,
     storage: newStorage(confState([1])),

@@ -33,7 +33,7 @@ function sleepers(cluster: Cluster): number[] {
   return [...cluster.members.values()].filter(({ raw }) => raw.quiescent).map(({ id }) => id);
 }
 
-Deno.test("quiesce() puts leader, followers and learners to sleep, and nobody answers", () => {
+Deno.test("quiesce() quiesces the leader, followers and learners without any response", () => {
   const cluster = settled([4]);
   const types: MessageType[] = [];
   cluster.filter = ({ type }) => types.push(type) > 0;
@@ -43,7 +43,7 @@ Deno.test("quiesce() puts leader, followers and learners to sleep, and nobody an
   assertEquals(sleepers(cluster), [1, 2, 3, 4]);
 });
 
-Deno.test("quiesce() is refused while a member lacks an entry, voter or learner", () => {
+Deno.test("quiesce() fails while a voter or learner is missing an entry", () => {
   for (const behind of [3, 4]) {
     const cluster = settled([4]);
     cluster.isolate(behind);
@@ -54,7 +54,7 @@ Deno.test("quiesce() is refused while a member lacks an entry, voter or learner"
   }
 });
 
-Deno.test("quiesce() is refused while a member has not answered since the last quorum check", () => {
+Deno.test("quiesce() fails while a member has not responded since the last quorum check", () => {
   const cluster = settled();
   cluster.isolate(3);
   cluster.tick(1, 2 * ELECTION_TICKS);
@@ -62,7 +62,7 @@ Deno.test("quiesce() is refused while a member has not answered since the last q
   assertEquals(cluster.raw(1).quiesce(), false);
 });
 
-Deno.test("quiesce() is refused while an entry is not applied", () => {
+Deno.test("quiesce() fails while an entry is unapplied", () => {
   const cluster = settled();
   cluster.filter = () => false;
   cluster.propose(1, "y");
@@ -70,7 +70,7 @@ Deno.test("quiesce() is refused while an entry is not applied", () => {
   assertEquals(cluster.raw(1).quiesce(), false);
 });
 
-Deno.test("quiesce() is refused during a transfer, by a follower and by a candidate", () => {
+Deno.test("quiesce() fails during a transfer, on a follower and on a candidate", () => {
   const cluster = settled();
   assertEquals(cluster.raw(2).quiesce(), false);
   cluster.filter = () => false;
@@ -81,14 +81,14 @@ Deno.test("quiesce() is refused during a transfer, by a follower and by a candid
   assertEquals(cluster.raw(3).quiesce(), false);
 });
 
-Deno.test("quiesce() is refused while a read waits for its quorum", () => {
+Deno.test("quiesce() fails while a read is waiting for a quorum", () => {
   const cluster = settled();
   cluster.filter = () => false;
   assert(cluster.raw(1).readIndex(7));
   assertEquals(cluster.raw(1).quiesce(), false);
 });
 
-Deno.test("quiesce() is refused in a joint configuration", () => {
+Deno.test("quiesce() fails in a joint configuration", () => {
   const cluster = settled();
   cluster.raw(1).proposeConfChange({
     kind: "v2",
@@ -101,7 +101,7 @@ Deno.test("quiesce() is refused in a joint configuration", () => {
   assertEquals(cluster.raw(1).quiesce(), false);
 });
 
-Deno.test("a follower whose log does not end where the leader's does answers, which wakes the leader", () => {
+Deno.test("a follower whose log does not match a Quiesce message responds and wakes the leader", () => {
   const cluster = settled();
   assert(cluster.raw(1).quiesce());
   const told = cluster.get(1).drain();
@@ -114,7 +114,7 @@ Deno.test("a follower whose log does not end where the leader's does answers, wh
   assertEquals(sleepers(cluster), [second.to]);
 });
 
-Deno.test("a follower is not put to sleep by a leader of an older term, which learns of the newer", () => {
+Deno.test("a Quiesce message from a stale leader is ignored and makes that leader step down", () => {
   const cluster = settled();
   const { term, lastIndex } = cluster.raw(1);
   cluster.isolate(1);
@@ -134,7 +134,7 @@ Deno.test("a follower is not put to sleep by a leader of an older term, which le
   assertEquals(cluster.raw(1).role, Role.Follower);
 });
 
-Deno.test("a proposal wakes the leader, its entries the followers", () => {
+Deno.test("a proposal wakes the leader and the resulting appends wake the followers", () => {
   const cluster = asleep();
   cluster.propose(1, "y");
   cluster.pump();
@@ -142,7 +142,7 @@ Deno.test("a proposal wakes the leader, its entries the followers", () => {
   assertEquals(cluster.get(3).appliedText(), ["x", "y"]);
 });
 
-Deno.test("a read of a sleeping group still asks a quorum", () => {
+Deno.test("a read on a quiesced group still needs a quorum", () => {
   const cluster = asleep();
   cluster.isolate(1);
   assert(cluster.raw(1).readIndex(7));
@@ -154,7 +154,7 @@ Deno.test("a read of a sleeping group still asks a quorum", () => {
   assertEquals(cluster.get(1).reads.map(({ context }) => context), [7, 8]);
 });
 
-Deno.test("a leader that wakes keeps its place for an election timeout, then needs its quorum", () => {
+Deno.test("an isolated leader that wakes steps down after a full CheckQuorum interval without replies", () => {
   const cluster = asleep();
   cluster.isolate(1);
   cluster.raw(1).wake();
@@ -164,7 +164,7 @@ Deno.test("a leader that wakes keeps its place for an election timeout, then nee
   assertEquals(cluster.raw(1).role, Role.Follower);
 });
 
-Deno.test("a leader that wakes says so at its next tick", () => {
+Deno.test("a leader that wakes sends heartbeats on its next tick", () => {
   const cluster = asleep();
   cluster.raw(1).wake();
   cluster.tick(1);
@@ -172,7 +172,7 @@ Deno.test("a leader that wakes says so at its next tick", () => {
   assertEquals(cluster.raw(2).leader, 1);
 });
 
-Deno.test("a follower that wakes tells its leader, and nobody campaigns", () => {
+Deno.test("a follower that wakes notifies its leader without causing an election", () => {
   const cluster = asleep();
   cluster.raw(2).wake();
   cluster.pump();
@@ -183,7 +183,7 @@ Deno.test("a follower that wakes tells its leader, and nobody campaigns", () => 
   assertEquals(cluster.raw(1).term, cluster.raw(2).term);
 });
 
-Deno.test("a late word from another follower wakes the leader too, and nobody campaigns", () => {
+Deno.test("a delayed message between followers wakes the leader without causing an election", () => {
   const cluster = asleep();
   const { term } = cluster.raw(2);
   // A duplicate append from an older term arrives. The response also wakes its sender.
@@ -197,7 +197,7 @@ Deno.test("a late word from another follower wakes the leader too, and nobody ca
   assertEquals(cluster.leaders(), [1]);
 });
 
-Deno.test("a group whose leader died in its sleep elects another once the survivors forget it", () => {
+Deno.test("survivors elect a new leader after forgetting a leader that crashed while quiesced", () => {
   const cluster = asleep();
   cluster.isolate(1);
   for (const id of [2, 3]) {
@@ -225,7 +225,7 @@ Deno.test("a restarted follower that campaigns wakes the leader and does not dep
   assertEquals(sleepers(cluster), [1, 2, 3]);
 });
 
-Deno.test("the only voter of a group sleeps and wakes by itself", () => {
+Deno.test("a single-voter group quiesces and wakes on a proposal", () => {
   const cluster = new Cluster([1], OPTIONS);
   cluster.elect(1);
   assert(cluster.raw(1).quiesce());

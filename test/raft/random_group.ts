@@ -138,7 +138,7 @@ export class RandomGroup {
         }
       }
       if (proposed && leaders.length === 1 && this.#agreed(leaders[0])) {
-        assert(this.#checks.highestCommit > before, "a healed group commits");
+        assert(this.#checks.highestCommit > before, "a healed group must commit a new entry");
         this.#checkLogMatching();
         return;
       }
@@ -149,7 +149,7 @@ export class RandomGroup {
       const view = { id, term, role, leader, committed, applied, lastIndex, ...config };
       return JSON.stringify({ ...view, machine: replica.machine.index });
     });
-    throw new Error(`a healed group did not come to agree:\n${states.join("\n")}`);
+    throw new Error(`the healed group did not converge:\n${states.join("\n")}`);
   }
 
   #agreed(leader: Replica): boolean {
@@ -261,7 +261,7 @@ export class RandomGroup {
     const { term, vote, commit, snapshot } = order;
     if (term !== 0) {
       disk.setHardState({ term, vote, commit });
-      assert(term >= replica.durableTerm, "the durable term never runs back");
+      assert(term >= replica.durableTerm, "the durable term must not decrease");
       replica.durableTerm = term;
     }
     if (snapshot !== null && disk.applySnapshot(snapshot)) {

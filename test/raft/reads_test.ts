@@ -15,7 +15,7 @@ Deno.test("D§6.4 a read's index is the commit index at the time it arrives", ()
   assertEquals(leader.reads, [{ index: committed, context: 7 }]);
 });
 
-Deno.test("D§6.4 a read needs a heartbeat round answered by a quorum", () => {
+Deno.test("D§6.4 a read needs heartbeat responses from a quorum", () => {
   const cluster = new Cluster([1, 2, 3, 4, 5]);
   const leader = cluster.elect(1);
   cluster.filter = (m) => m.type !== MessageType.HeartbeatResponse || m.from === 2;
@@ -27,7 +27,7 @@ Deno.test("D§6.4 a read needs a heartbeat round answered by a quorum", () => {
   assertEquals(leader.reads.map((r) => r.context), [1]);
 });
 
-Deno.test("D§6.4 an answer to an earlier round does not confirm a later read", () => {
+Deno.test("D§6.4 a response to an earlier round does not confirm a later read", () => {
   const cluster = new Cluster([1, 2, 3]);
   const leader = cluster.elect(1);
   leader.raw.readIndex(1);
@@ -44,7 +44,7 @@ Deno.test("D§6.4 an answer to an earlier round does not confirm a later read", 
   assertEquals(leader.reads.map((r) => r.context), [1, 2]);
 });
 
-Deno.test("D§6.4 a later answer confirms all earlier reads", () => {
+Deno.test("D§6.4 a response to a later round confirms all earlier reads", () => {
   const cluster = new Cluster([1, 2, 3]);
   const leader = cluster.elect(1);
   leader.raw.readIndex(1);
@@ -87,7 +87,7 @@ Deno.test("a sole voter's read also waits for its first commit in the term", () 
   assertEquals(member.reads.map((r) => r.context), [3]);
 });
 
-Deno.test("D§6.4 a deposed leader that does not know it serves no read", () => {
+Deno.test("D§6.4 a deposed leader that has not yet stepped down serves no reads", () => {
   const cluster = new Cluster([1, 2, 3]);
   const old = cluster.elect(1);
   cluster.isolate(1);
@@ -115,7 +115,7 @@ Deno.test("a follower's read is forwarded and comes back with its own context", 
   ]);
 });
 
-Deno.test("a read without a leader is refused at once, and so is one too many", () => {
+Deno.test("a read is rejected immediately without a leader or beyond maxPendingReads", () => {
   const cluster = new Cluster([1, 2, 3], { maxPendingReads: 2 });
   assertEquals(cluster.raw(1).readIndex(1), false);
   const leader = cluster.elect(1);
@@ -124,7 +124,7 @@ Deno.test("a read without a leader is refused at once, and so is one too many", 
   assertEquals(taken, [true, true, false]);
 });
 
-Deno.test("reads in waiting are forgotten when leadership is lost", () => {
+Deno.test("pending reads are dropped when leadership is lost", () => {
   const cluster = new Cluster([1, 2, 3]);
   const leader = cluster.elect(1);
   cluster.isolate(1);
@@ -137,7 +137,7 @@ Deno.test("reads in waiting are forgotten when leadership is lost", () => {
   assertEquals(leader.reads, []);
 });
 
-Deno.test("lease-based reads are served without a round, and need checkQuorum", () => {
+Deno.test("lease-based reads skip the heartbeat round and require checkQuorum", () => {
   assertThrows(() => new Cluster([1, 2, 3], { readOnly: "lease-based" }), RangeError);
   const cluster = new Cluster([1, 2, 3], { readOnly: "lease-based", checkQuorum: true });
   const leader = cluster.elect(1);
@@ -146,7 +146,7 @@ Deno.test("lease-based reads are served without a round, and need checkQuorum", 
   assertEquals(leader.reads, [{ index: leader.raw.committed, context: 1 }]);
 });
 
-Deno.test("a read confirmed by a quorum in both majorities only, when the configuration is joint", () => {
+Deno.test("a read in a joint configuration needs confirmation from both majorities", () => {
   const cluster = new Cluster([]);
   const state = { ...confState([1, 4, 5]), votersOutgoing: [1, 2, 3] };
   for (const id of [1, 2, 3, 4, 5]) cluster.add(id, newStorage(state));

@@ -46,7 +46,7 @@ export class SafetyChecks {
   observe(replica: Incarnation): void {
     const { id, life, raw, disk } = replica;
     if (raw.role === Role.Leader) {
-      const leader = `replica ${id} in its life ${life}`;
+      const leader = `replica ${id}, incarnation ${life}`;
       const known = this.#leaders.get(raw.term);
       if (known === undefined) {
         this.#leaders.set(raw.term, leader);
@@ -70,7 +70,10 @@ export class SafetyChecks {
     const { firstIndex, lastIndex, term } = leader.status();
     for (const [index, committed] of this.#committed) {
       if (committed.inTerm >= term || index < firstIndex) continue;
-      assert(index <= lastIndex, `leader completeness: term ${term}'s lacks entry ${index}`);
+      assert(
+        index <= lastIndex,
+        `leader completeness: the leader of term ${term} lacks entry ${index}`,
+      );
     }
   }
 
@@ -92,7 +95,10 @@ export class SafetyChecks {
         let matched = false;
         for (let index = Math.min(a.lastIndex(), b.lastIndex()); index >= low; index--) {
           const same = a.term(index) === b.term(index);
-          assert(same || !matched, `log matching: two logs agree above ${index}, not there`);
+          assert(
+            same || !matched,
+            `log matching: two logs match above ${index} but differ at ${index}`,
+          );
           matched ||= same;
         }
       }
@@ -111,7 +117,7 @@ export class SafetyChecks {
     } else if (m.type === MessageType.AppendResponse) {
       assert(hardState.term >= m.term, `${id} acknowledges in a term that is not durable`);
       if (m.term === hardState.term) {
-        assert(disk.lastIndex() >= m.index, `${id} acknowledges what is not durable`);
+        assert(disk.lastIndex() >= m.index, `${id} acknowledges entries that are not durable`);
       }
     }
   }
@@ -127,8 +133,11 @@ export class SafetyChecks {
   readDone(replica: number, context: number, index: number): void {
     const read = this.#reads.get(context);
     if (read === undefined) return;
-    assertEquals(read.replica, replica, "a read returns where it was asked");
-    assert(index >= read.atLeast, `a read at ${index} misses what ${read.atLeast} committed`);
+    assertEquals(read.replica, replica, "a read must complete on the replica that started it");
+    assert(
+      index >= read.atLeast,
+      `read index ${index} is below the earlier commit index ${read.atLeast}`,
+    );
     this.#reads.delete(context);
     this.#readsDone++;
   }

@@ -22,14 +22,14 @@ const KINDS: Record<string, Omit<GroupOptions, "seed">> = {
     options: { preVote: true, checkQuorum: true, disableProposalForwarding: true },
     membership: true,
   },
-  "applied before it is durable": {
+  "applying before local sync": {
     options: { preVote: true, checkQuorum: true, appliesUnstable: true },
     membership: true,
   },
 };
 
 for (const [name, kind] of Object.entries(KINDS)) {
-  Deno.test(`a random group stays safe, and recovers: ${name}`, () => {
+  Deno.test(`a group stays safe under random faults and recovers: ${name}`, () => {
     const first = testSeed();
     let elections = 0;
     let reads = 0;

@@ -3,7 +3,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { Gate } from "../../src/snapshot/gate.ts";
 
-Deno.test("Gate runs so many jobs at a time, in order, and a failed one makes room", async () => {
+Deno.test("the semaphore limits concurrency, starts jobs in order and releases a failed job's permit", async () => {
   const gate = new Gate(2);
   const began: number[] = [];
   const ends: PromiseWithResolvers<number>[] = [];

@@ -41,7 +41,7 @@ const CHUNKS = 200;
 const CHUNK_MS = 0.4;
 const CHUNK = new Uint8Array(1000).fill(7);
 
-Deno.test("SnapshotFileWriter works for a moment at a time and leaves three quarters to others", async () => {
+Deno.test("snapshot writing runs in short slices and pauses for three quarters of the time", async () => {
   const clock = new WorkClock();
   const file = {
     write: () => Promise.resolve(),
@@ -57,11 +57,11 @@ Deno.test("SnapshotFileWriter works for a moment at a time and leaves three quar
   const writer = new SnapshotFileWriter(file, pace, () => Promise.resolve());
   const sizeBytes = await writer.write({ ...source(1, []), chunks }, () => false);
   assert(sizeBytes! > CHUNKS * CHUNK.length);
-  assert(clock.longestMs <= 3 * CHUNK_MS + 1e-6, `${clock.longestMs} ms at a stretch`);
+  assert(clock.longestMs <= 3 * CHUNK_MS + 1e-6, `longest slice: ${clock.longestMs} ms`);
   assert(clock.pausedMs >= 0.95 * 3 * CHUNKS * CHUNK_MS, `${clock.pausedMs} ms of pauses`);
 });
 
-Deno.test("StateLoading loads for a moment at a time and leaves two thirds to others", async () => {
+Deno.test("snapshot loading runs in short slices and pauses for two thirds of the time", async () => {
   const clock = new WorkClock();
   let pushed = 0;
   const machine = {
@@ -85,6 +85,6 @@ Deno.test("StateLoading loads for a moment at a time and leaves two thirds to ot
   const file = { point: { index: 5 } } as SnapshotFile;
   await new Promise<void>((resolve) => loading.load(file, () => resolve()));
   assertEquals(pushed, CHUNKS);
-  assert(clock.longestMs <= 3 * CHUNK_MS + 1e-6, `${clock.longestMs} ms at a stretch`);
+  assert(clock.longestMs <= 3 * CHUNK_MS + 1e-6, `longest slice: ${clock.longestMs} ms`);
   assert(clock.pausedMs >= 0.95 * 2 * CHUNKS * CHUNK_MS, `${clock.pausedMs} ms of pauses`);
 });

@@ -15,7 +15,7 @@ function same(a: Uint8Array[] | undefined, b: Uint8Array[]): boolean {
 const SIZES = [0, 1, 100, 300_000, 17, 1_200_000, 3];
 const PATH = "snapshots/1-0000000000000010-2.snap";
 
-Deno.test("SnapshotStore.write() gives back the same chunks, also after a restart", async () => {
+Deno.test("SnapshotStore returns the written chunks before and after a restart", async () => {
   const rig = new SnapshotRig("round trip");
   const store = rig.open();
   const chunks = chunksOf(10, SIZES);
@@ -31,7 +31,7 @@ Deno.test("SnapshotStore.write() gives back the same chunks, also after a restar
   assert(await rig.scheduler.settle(again.verify(file)));
 });
 
-Deno.test("SnapshotStore.removeOlder() and removeGroup() leave nothing behind", async () => {
+Deno.test("SnapshotStore.removeOlder() and removeGroup() delete their files", async () => {
   const rig = new SnapshotRig("remove");
   const store = rig.open();
   for (const index of [10, 20, 30]) {
@@ -47,7 +47,7 @@ Deno.test("SnapshotStore.removeOlder() and removeGroup() leave nothing behind", 
   assertEquals(store.latest(1), undefined);
 });
 
-Deno.test("SnapshotStore never takes a flipped or cut file for a whole one", async () => {
+Deno.test("SnapshotStore detects a bit flip in any byte and a truncation at any length", async () => {
   const rig = new SnapshotRig("flip");
   await rig.scheduler.settle(rig.open().write(source(10, chunksOf(10, [40, 0, 25]))));
   const sizeBytes = rig.disk.dump().get(PATH)!.length;
@@ -63,11 +63,11 @@ Deno.test("SnapshotStore never takes a flipped or cut file for a whole one", asy
   assertEquals((await rig.scheduler.settle(readAll(rig.open())))!.length, 3);
   for (let length = sizeBytes - 1; length >= 0; length--) {
     rig.disk.open(PATH).truncateSync(length);
-    assertEquals(rig.open().latest(1), undefined, `cut to ${length}`);
+    assertEquals(rig.open().latest(1), undefined, `truncated to ${length}`);
   }
 });
 
-Deno.test("SnapshotStore.markDamaged() falls back to the file before", async () => {
+Deno.test("SnapshotStore.markDamaged() falls back to the previous file", async () => {
   const rig = new SnapshotRig("fall back");
   const store = rig.open();
   await rig.scheduler.settle(store.write(source(10, chunksOf(10, [50]))));
@@ -78,7 +78,7 @@ Deno.test("SnapshotStore.markDamaged() falls back to the file before", async () 
   assertEquals(store.latest(1)!.metadata.index, 10);
 });
 
-Deno.test("SnapshotStore.open() refuses a newer format by name", async () => {
+Deno.test("SnapshotStore.open() rejects a newer format and names the file", async () => {
   const rig = new SnapshotRig("version");
   await rig.scheduler.settle(rig.open().write(source(10, chunksOf(10, [5]))));
   const file = rig.disk.open(PATH);
@@ -122,7 +122,7 @@ Deno.test("SnapshotStore.write() survives a crash at every disk call", async () 
   }
 });
 
-Deno.test("SnapshotStore.write() keeps to its byte rate and leaves time to others", async () => {
+Deno.test("SnapshotStore.write() respects its rate limit and yields to other work", async () => {
   const rig = new SnapshotRig("rate");
   const store = rig.open(1024 * 1024);
   let ticks = 0;
@@ -138,7 +138,7 @@ Deno.test("SnapshotStore.write() keeps to its byte rate and leaves time to other
   assert(ticks > 300, `${ticks}`);
 });
 
-Deno.test("SnapshotStore.write() leaves nothing behind on a full disk, and is fatal on a failed sync", async () => {
+Deno.test("SnapshotStore.write() cleans up on a full disk and treats a failed sync as fatal", async () => {
   const rig = new SnapshotRig("full", undefined, { quotaBytes: 64 * 1024 });
   const store = rig.open();
   const write = store.write(source(10, chunksOf(10, [200_000])));

@@ -89,7 +89,7 @@ class Pair {
   }
 }
 
-Deno.test("a snapshot crosses to another node and is installed whole", async () => {
+Deno.test("a transferred snapshot is installed intact and survives a power loss", async () => {
   const pair = new Pair("plain");
   const store = await pair.storeWithFile();
   const outcome = await pair.scheduler.settle(pair.send(store));
@@ -101,7 +101,7 @@ Deno.test("a snapshot crosses to another node and is installed whole", async () 
   assertEquals(await pair.scheduler.settle(readAll(pair.receiverStore)), CHUNKS);
 });
 
-Deno.test("a transfer that broke off resumes where it was, also after the receiver's crash", async () => {
+Deno.test("an interrupted transfer resumes at its last offset after the receiver crashes", async () => {
   const pair = new Pair("resume");
   const store = await pair.storeWithFile();
   const sizeBytes = store.latest(1)!.sizeBytes;
@@ -134,7 +134,7 @@ Deno.test("lost pieces are sent again", async () => {
   assertEquals(await pair.scheduler.settle(readAll(pair.receiverStore)), CHUNKS);
 });
 
-Deno.test("a sender without replies gives up; one with a damaged file says so", async () => {
+Deno.test("a sender times out without replies and reports a damaged local file", async () => {
   const pair = new Pair("silence");
   const store = await pair.storeWithFile();
   pair.toReceiver = () => undefined;
@@ -149,7 +149,7 @@ Deno.test("a sender without replies gives up; one with a damaged file says so", 
   assertEquals(pair.receiverStore.latest(1), undefined);
 });
 
-Deno.test("a receiver refuses damaged pieces, unwanted groups and what it has no room for", async () => {
+Deno.test("a receiver rejects corrupt pieces, unwanted groups and snapshots that do not fit", async () => {
   const pair = new Pair("refuse");
   const store = await pair.storeWithFile();
   pair.toReceiver = (message) => {
@@ -159,20 +159,20 @@ Deno.test("a receiver refuses damaged pieces, unwanted groups and what it has no
     return { ...message, bytes };
   };
   const outcome = await pair.scheduler.settle(pair.send(store));
-  assertEquals(outcome.reason, "refused: damaged");
+  assertEquals(outcome.reason, "rejected: damaged");
   assertEquals(pair.to.disk.list("snapshots"), []);
   pair.toReceiver = (message) =>
     message.kind === "offer"
       ? { ...message, metadata: { ...message.metadata, group: 5 } }
       : message;
-  assertEquals((await pair.scheduler.settle(pair.send(store))).reason, "refused: not-wanted");
+  assertEquals((await pair.scheduler.settle(pair.send(store))).reason, "rejected: not-wanted");
   pair.toReceiver = (message) => message;
   pair.to.disk.quotaBytes = 10_000;
-  assertEquals((await pair.scheduler.settle(pair.send(store))).reason, "refused: no-space");
+  assertEquals((await pair.scheduler.settle(pair.send(store))).reason, "rejected: no-space");
   assertEquals(pair.installed, []);
 });
 
-Deno.test("a receiver that crashes at any disk call ends up with the whole file or none", async () => {
+Deno.test("a receiver that crashes at any disk call has either the complete file or none", async () => {
   for (let call = 1;; call++) {
     const pair = new Pair(`crash ${call}`);
     const store = await pair.storeWithFile();
@@ -199,7 +199,7 @@ Deno.test("a receiver that crashes at any disk call ends up with the whole file 
   }
 });
 
-Deno.test("decodeTransferMessage() inverts encodeTransferMessage() and refuses everything else", () => {
+Deno.test("transfer messages round-trip through the codec and malformed input is rejected", () => {
   const metadata = { group: 3, index: 2 ** 40, term: 7, confState: new Uint8Array([1, 2]) };
   const messages: TransferMessage[] = [
     { kind: "offer", transfer: 5, metadata, sizeBytes: 2 ** 33, context: CONTEXT },

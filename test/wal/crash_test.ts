@@ -36,10 +36,10 @@ async function recordLog(seed: string): Promise<{ changes: Change[]; model: LogM
   return { changes, model };
 }
 
-Deno.test("a crash at every byte loses nothing acknowledged and invents nothing", async () => {
+Deno.test("a crash at any byte recovers a prefix that includes every acknowledged record", async () => {
   const { changes, model } = await recordLog("every byte");
   const removed = changes.filter(({ bytes }) => bytes === undefined).length;
-  assert(removed > 10, "the log rolls and purges");
+  assert(removed > 10, "the workload must roll over and purge segments");
   const disk = new SimDisk();
   let cuts = 0;
   const finalCount = model.states.length;

@@ -121,10 +121,14 @@ function assertOthersWhole(opened: Opened, model: LogModel, context: string): vo
 
 const segmentPath = (sequence: number) => `wal/${segmentName(sequence)}`;
 
-Deno.test("a flipped bit before the mark damages the groups that the batch names, or all", async () => {
+Deno.test("a bit flip before the mark damages the batch's groups, or all groups in a commit frame", async () => {
   const { disk, model, frames } = await record("flips", 90);
   const types = new Set(frames.map(({ type }) => type));
-  assertEquals([...types].sort(), [1, 2, 3, 4, 5, 6, 7, 8, 9], "every kind of frame is there");
+  assertEquals(
+    [...types].sort(),
+    [1, 2, 3, 4, 5, 6, 7, 8, 9],
+    "the log must contain every frame type",
+  );
   for (const frame of frames) {
     const { type, segment, offset, end, named } = frame;
     // Corrupt every header byte and every ninth payload byte.
@@ -152,7 +156,7 @@ Deno.test("a flipped bit before the mark damages the groups that the batch names
   }
 });
 
-Deno.test("suspicion outlives restarts, and the damaged segment's removal", async () => {
+Deno.test("a damaged replica stays damaged across restarts until it is replaced", async () => {
   const { disk, frames } = await record("suspicion stays", 60);
   const { segment, offset } = frames.findLast(({ type }) => type === FrameType.Commit)!;
   disk.rot(segmentPath(segment), offset + 20, 1);
@@ -173,7 +177,7 @@ Deno.test("suspicion outlives restarts, and the damaged segment's removal", asyn
   await rig.close(again.wal);
 });
 
-Deno.test("that whole groups may be lost is known at later starts, until it is known which", async () => {
+Deno.test("mayHaveLostGroups persists across restarts until it is cleared", async () => {
   const { disk, frames } = await record("lost groups", 60);
   const whole = await reopen(disk.clone());
   assertEquals(whole.opened.recovered.mayHaveLostGroups, false);
@@ -195,7 +199,7 @@ Deno.test("that whole groups may be lost is known at later starts, until it is k
   await rig.close(last.wal);
 });
 
-Deno.test("damage behind the mark is corruption when a later batch proves it, else a torn tail", async () => {
+Deno.test("damage after the mark is corruption if a later batch exists, and otherwise a torn tail", async () => {
   const model = new LogModel();
   const rig = new WalRig("torn");
   const { wal } = await rig.open(OPTIONS);
@@ -231,7 +235,7 @@ Deno.test("damage behind the mark is corruption when a later batch proves it, el
   }
 });
 
-Deno.test("a flipped bit where nothing is stored changes nothing", async () => {
+Deno.test("a bit flip in unused space has no effect", async () => {
   const { disk, model, ends } = await record("blank", 40);
   const [segment, end] = [...ends].at(-1)!;
   for (const offset of [64, 1000, SEGMENT_HEADER_BYTES - 1, end + 8, end + 500]) {
@@ -260,7 +264,7 @@ Deno.test("a damaged segment header leaves all groups damaged", async () => {
   }
 });
 
-Deno.test("missing segments are corruption: in the middle, at the end, all of them", async () => {
+Deno.test("a missing middle or last segment is corruption, and losing all segments is fatal", async () => {
   const { disk, ends } = await record("missing", 150);
   const sequences = [...ends.keys()];
   assert(sequences.length >= 3, `${sequences}`);
@@ -277,7 +281,7 @@ Deno.test("missing segments are corruption: in the middle, at the end, all of th
   assertEquals(error.code, "identity-lost");
 });
 
-Deno.test("an older copy of the last segment does not pass for the newest", async () => {
+Deno.test("an outdated copy of the last segment is detected as damage", async () => {
   const rig = new WalRig("older copy");
   const model = new LogModel();
   const { wal } = await rig.open(OPTIONS);
@@ -292,7 +296,7 @@ Deno.test("an older copy of the last segment does not pass for the newest", asyn
   assertEquals(damagedGroups(opened), [...opened.recovered.groups.keys()].sort());
 });
 
-Deno.test("one damaged slot of the mark is survived, two leave all groups damaged", async () => {
+Deno.test("one corrupt mark slot is tolerated, but two corrupt slots damage all groups", async () => {
   const { disk, model } = await record("mark", 40);
   for (const slots of [[0], [4096], [0, 4096]]) {
     const damaged = disk.clone();
@@ -312,7 +316,7 @@ Deno.test("one damaged slot of the mark is survived, two leave all groups damage
   assertEquals(damagedGroups(opened), [...opened.recovered.groups.keys()].sort());
 });
 
-Deno.test("a misdirected write is found at both places it damaged", async () => {
+Deno.test("a misdirected write is detected and damages all groups", async () => {
   const rig = new WalRig("misdirected");
   const model = new LogModel();
   const { wal } = await rig.open(OPTIONS);
@@ -329,7 +333,7 @@ Deno.test("a misdirected write is found at both places it damaged", async () => 
   assertEquals(damagedGroups(opened), [...opened.recovered.groups.keys()].sort());
 });
 
-Deno.test("a format of the future and another node's segment are refused by name", async () => {
+Deno.test("recovery rejects a newer format and a segment from another node", async () => {
   const { disk } = await record("future", 30);
   const name = disk.list("wal")[0];
   const future = disk.clone();

@@ -9,7 +9,7 @@ import type { Wal } from "../../src/wal/mod.ts";
 import { LogModel } from "./model.ts";
 import { entriesFrom, indexes, WalRig } from "./rig.ts";
 
-Deno.test("Wal ends the process when a sync fails, and calls nothing back", async () => {
+Deno.test("a failed sync terminates the process without acknowledging the batch", async () => {
   const rig = new WalRig("sync error", { syncDelayMs: () => 1 });
   const { wal } = await rig.open();
   await rig.scheduler.runFor(1000);
@@ -26,7 +26,7 @@ Deno.test("Wal ends the process when a sync fails, and calls nothing back", asyn
   wal.append({ group: 1, entries: entriesFrom(4, 3, 1) }, () => durable++);
   wal.flush();
   await rig.scheduler.runFor(5000);
-  assertEquals(durable, 1, "a failed sync is never tried again");
+  assertEquals(durable, 1, "a failed sync must not be retried");
   // Data from the failed sync is only in the page cache, and no later sync writes it to disk.
   rig.kill({ powerCut: true });
   const again = await rig.open();
@@ -34,7 +34,7 @@ Deno.test("Wal ends the process when a sync fails, and calls nothing back", asyn
   assertEquals(again.recovered.groups.get(1)!.replicaId, 1);
 });
 
-Deno.test("Wal ends the process when the mark, a new segment or a directory can't be synced", async () => {
+Deno.test("a failed sync of the mark, a new segment or the directory terminates the process", async () => {
   for (const [kind, part] of [["sync", "mark"], ["sync", "wal"], ["sync-directory", "wal"]]) {
     const rig = new WalRig(`${kind} ${part}`);
     const { wal } = await rig.open();
@@ -45,7 +45,7 @@ Deno.test("Wal ends the process when the mark, a new segment or a directory can'
   }
 });
 
-Deno.test("Wal waits on a full disk, says so, keeps order, and goes on when there is room", async () => {
+Deno.test("Wal reports a full disk, waits, and resumes in order when space is freed", async () => {
   const rig = new WalRig("no space");
   const low: boolean[] = [];
   const { wal } = await rig.open({
@@ -81,7 +81,7 @@ Deno.test("Wal waits on a full disk, says so, keeps order, and goes on when ther
   assertEquals(indexes(again.entries.get(1)), order);
 });
 
-Deno.test("Wal killed on a full disk recovers when there is room", async () => {
+Deno.test("Wal recovers after a crash on a full disk once space is freed", async () => {
   const rig = new WalRig("killed full");
   const model = new LogModel();
   let everLow = false;
@@ -120,7 +120,7 @@ async function assertSurvives(rig: WalRig, acknowledged: readonly number[]): Pro
   assertEquals(indexes(again.entries.get(1)), acknowledged);
 }
 
-Deno.test("Wal trusts no prepared segment that a call without room left unfinished, and lives on", async () => {
+Deno.test("Wal discards a segment whose preallocation ran out of space and keeps running", async () => {
   const calls = [["sync", 1], ["sync", 2], ["write", 1], ["write", 2], ["create", 1]] as const;
   for (const [kind, failing] of calls) {
     // The seed determines which unsynced data the power loss discards.
@@ -137,7 +137,7 @@ Deno.test("Wal trusts no prepared segment that a call without room left unfinish
       };
       const { wal } = await rig.open();
       await rig.scheduler.runFor(3000);
-      assert(count >= failing, `${kind} ${failing} never came`);
+      assert(count >= failing, `${kind} call ${failing} was never made`);
       assertEquals(rig.ends, [], `${kind} ${failing}`);
       wal.createGroup(1, 1);
       const acknowledged = await appendEach(rig, wal, 40);
@@ -147,7 +147,7 @@ Deno.test("Wal trusts no prepared segment that a call without room left unfinish
   }
 });
 
-Deno.test("Wal ends the process when the sync of a batch meets a full disk", async () => {
+Deno.test("a batch sync that fails with a full disk terminates the process", async () => {
   const rig = new WalRig("batch sync without room");
   const { wal } = await rig.open();
   wal.createGroup(1, 1);
@@ -159,7 +159,7 @@ Deno.test("Wal ends the process when the sync of a batch meets a full disk", asy
   assertEquals([durable, rig.ends.length], [0, 1]);
 });
 
-Deno.test("Wal without room for its mark goes on, and marks later", async () => {
+Deno.test("Wal keeps running and retries when a mark write finds the disk full", async () => {
   const rig = new WalRig("mark without room");
   const { wal } = await rig.open();
   wal.createGroup(1, 1);
@@ -177,7 +177,7 @@ Deno.test("Wal without room for its mark goes on, and marks later", async () => 
   await assertSurvives(rig, acknowledged);
 });
 
-Deno.test("a start on a full disk takes the room of what was prepared", async () => {
+Deno.test("startup on a full disk reclaims preallocated space", async () => {
   const rig = new WalRig("start full");
   const { wal } = await rig.open();
   wal.createGroup(1, 1);
@@ -198,7 +198,7 @@ Deno.test("a start on a full disk takes the room of what was prepared", async ()
   }
 });
 
-Deno.test("a start without any room waits for some, syncs that fail for want of it included", async () => {
+Deno.test("startup waits for space when a write, sync or rename finds the disk full", async () => {
   for (const kind of ["write", "sync", "sync-directory", "rename"]) {
     const rig = new WalRig(`start without ${kind}`);
     const first = await rig.open();
@@ -213,7 +213,7 @@ Deno.test("a start without any room waits for some, syncs that fail for want of 
     opening.then(() => isOpen = true);
     await rig.scheduler.runFor(5000);
     assertEquals([isOpen, rig.ends], [false, []], kind);
-    assertEquals(told, ["no room on the disk: the start waits"]);
+    assertEquals(told, ["disk full; startup is waiting for free space"]);
     rig.disk.onCall = undefined;
     await rig.scheduler.runFor(2000);
     assertEquals(indexes((await opening).entries.get(1)), acknowledged, kind);
@@ -221,7 +221,7 @@ Deno.test("a start without any room waits for some, syncs that fail for want of 
   }
 });
 
-Deno.test("Wal splits what gathered into batches of the allowed size", async () => {
+Deno.test("Wal splits buffered records into batches within the size limit", async () => {
   const rig = new WalRig("split", { syncDelayMs: () => 1 });
   const { wal } = await rig.open({ batchSizeBytesMax: 4096 });
   await rig.scheduler.runFor(100);
@@ -242,7 +242,7 @@ Deno.test("Wal splits what gathered into batches of the allowed size", async () 
   assertEquals(indexes((await rig.open()).entries.get(1)), order);
 });
 
-Deno.test("Wal refuses a replica that a tombstone buries, and accepts a newer one", async () => {
+Deno.test("Wal rejects a replica ID covered by a tombstone and accepts a higher ID", async () => {
   const rig = new WalRig("tombstone");
   const { wal } = await rig.open();
   wal.createGroup(7, 3);
@@ -261,7 +261,7 @@ Deno.test("Wal refuses a replica that a tombstone buries, and accepts a newer on
   assertEquals((await rig.open()).recovered.groups.get(7)!.lastIndex, 0);
 });
 
-Deno.test("Wal asserts what every reader relies on", async () => {
+Deno.test("Wal rejects unknown or duplicate groups, index gaps and decreasing terms", async () => {
   const rig = new WalRig("asserts");
   const { wal } = await rig.open();
   const append = (group: number, first: number, term?: number) =>
@@ -272,9 +272,9 @@ Deno.test("Wal asserts what every reader relies on", async () => {
     }, () => {});
   assertThrows(() => append(1, 1), InvariantError, "never created");
   wal.createGroup(1, 1);
-  assertThrows(() => wal.createGroup(1, 2), InvariantError, "there already");
+  assertThrows(() => wal.createGroup(1, 2), InvariantError, "already exists");
   append(1, 1, 5);
-  assertThrows(() => append(1, 3), InvariantError, "no gap");
-  assertThrows(() => append(1, 0, 4), InvariantError, "never runs back");
+  assertThrows(() => append(1, 3), InvariantError, "gap before entry");
+  assertThrows(() => append(1, 0, 4), InvariantError, "must not decrease");
   await rig.close(wal);
 });

@@ -31,10 +31,10 @@ Deno.test("wal:inspect prints segments, frames per group, the mark and a clean e
   assert(report.includes("segment 2") && report.includes("prepared, holds no batch"), report);
   assert(report.includes("ends cleanly"), report);
   assert(report.includes("decision: start, nothing acknowledged is lost"), report);
-  assertEquals(rig.disk.dump(), before, "nothing is changed");
+  assertEquals(rig.disk.dump(), before, "inspection must not modify the disk");
 });
 
-Deno.test("wal:inspect names the first bad frame: a torn tail, or damage and whom it hits", async () => {
+Deno.test("wal:inspect reports the first bad frame as a torn tail or as damage to specific groups", async () => {
   const rig = await exampleLog();
   const path = `wal/${segmentName(1)}`;
   const end = Number(/batches up to byte (\d+)/.exec([...inspectLog(rig.disk)].join("\n"))![1]);

@@ -101,7 +101,7 @@ export class LogModel {
     }
     const expected = flattenModel(this.states[this.durableCount]);
     throw new Error(
-      `${context}: recovery found no state since the last durable one.\nfound:\n${found}\n` +
+      `${context}: the recovered state matches no state since the last durable record.\nfound:\n${found}\n` +
         `durable:\n${expected}`,
     );
   }
@@ -115,7 +115,7 @@ export class LogModel {
   #push(change: Partial<ModelState>): () => void {
     const count = this.states.push({ ...this.current, ...change }) - 1;
     return () => {
-      assert(this.durableCount === count - 1, "callbacks come in order");
+      assert(this.durableCount === count - 1, "callbacks must run in order");
       this.durableCount = count;
     };
   }

@@ -56,7 +56,7 @@ async function live(seed: string): Promise<void> {
   }
 }
 
-Deno.test("power cuts and crashes lose nothing acknowledged, whatever the disk kept", async () => {
+Deno.test("acknowledged records survive random crashes and power losses", async () => {
   const first = Deno.env.get("PONTOON_TEST_SEED");
   const seeds = first !== undefined
     ? [first]

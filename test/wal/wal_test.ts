@@ -7,7 +7,7 @@ import { entriesFrom, indexes, WalRig } from "./rig.ts";
 
 const conf = new Uint8Array([7, 7, 7]);
 
-Deno.test("Wal.open() creates a log and finds it again with everything in it", async () => {
+Deno.test("Wal.open() creates a log and recovers its records after a restart", async () => {
   const rig = new WalRig("create");
   const first = await rig.open();
   assert(first.recovered.fresh);
@@ -49,7 +49,7 @@ Deno.test("Wal.open() creates a log and finds it again with everything in it", a
   await rig.close(second.wal);
 });
 
-Deno.test("Wal.append() gathers while a sync is in flight and keeps the order of callbacks", async () => {
+Deno.test("Wal.append() batches records during a sync and runs callbacks in order", async () => {
   const rig = new WalRig("gather", { syncDelayMs: () => 1 });
   const { wal } = await rig.open();
   await rig.scheduler.runFor(100);
@@ -70,7 +70,7 @@ Deno.test("Wal.append() gathers while a sync is in flight and keeps the order of
   await rig.close(wal);
 });
 
-Deno.test("Wal.afterSync() waits for the sync under way and not for what was appended meanwhile", async () => {
+Deno.test("Wal.afterSync() waits for the sync in flight but not for later appends", async () => {
   const rig = new WalRig("after", { syncDelayMs: () => 1 });
   const { wal } = await rig.open();
   wal.createGroup(1, 1);
@@ -118,7 +118,7 @@ Deno.test("Wal rolls through segments and removes those that no group needs", as
   await rig.close(again.wal);
 });
 
-Deno.test("Wal.open() refuses a directory that another process holds", async () => {
+Deno.test("Wal.open() rejects a directory locked by another process", async () => {
   const rig = new WalRig("lock");
   const { wal } = await rig.open();
   const error = await assertRejects(() => Wal.open(rig.options()), DiskError);

@@ -1,4 +1,4 @@
-// Bytes of gossip datagrams; PROTOCOL.md beside this file has the table. Encoding and decoding only.
+// Binary encoding of gossip datagrams. `PROTOCOL.md` in this folder describes the layout.
 
 import { BytesReader, BytesWriter, CodecError } from "../base/codec.ts";
 import type { NodeId } from "../base/ids.ts";
@@ -10,7 +10,7 @@ import {
   STATUSES,
 } from "./types.ts";
 
-/** First byte of a gossip datagram; those of the snapshot transfer begin with 1 to 5. */
+/** First byte of a gossip datagram. Snapshot transfer datagrams start with 1 to 5. */
 export const GOSSIP_DATAGRAM = 0x47;
 
 const KINDS = ["ping", "ack", "pingReq", "nack"] as const;
@@ -25,7 +25,7 @@ function readNodeId(reader: BytesReader): NodeId {
   return reader.latin1(length) as NodeId;
 }
 
-/** Reused: what is encoded is always copied out of it. */
+/** Shared scratch buffer. Encoded datagrams are always copied out of it. */
 const writer = new BytesWriter();
 
 export function encodeEnvelope({ message, news }: Envelope): Uint8Array<ArrayBuffer> {
@@ -48,7 +48,7 @@ function writeNews(writer: BytesWriter, news: News): void {
   writer.integer(logBytes).integer(diskFreeBytes);
 }
 
-/** Throws CodecError on bytes that no encoder wrote. */
+/** Decodes a datagram. Throws `CodecError` if it is malformed. */
 export function decodeEnvelope(bytes: Uint8Array): Envelope {
   const reader = new BytesReader(bytes);
   if (reader.u8() !== GOSSIP_DATAGRAM) throw new CodecError("not a gossip datagram");

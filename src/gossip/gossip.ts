@@ -1,6 +1,14 @@
-// SWIM with Lifeguard's corrections: finds out which members answer, and spreads it by infection.
-// Synchronous; time and randomness are handed in. It only informs: the meta group alone decides which
-// nodes are members, and what follows when one is silent (RULES 10).
+// SWIM failure detector with the Lifeguard extensions.
+//
+// 1. Each round pings one member. Without a timely ack, up to `INDIRECT_PROBES` other members ping
+//    it on this node's behalf.
+// 2. If the round ends without an ack, the member becomes a suspect.
+// 3. A suspect refutes the suspicion by raising its incarnation number. Otherwise it is declared
+//    dead when its suspicion timeout expires.
+//
+// Updates are piggybacked on these messages. The class is synchronous, with injected time and
+// randomness. Its results are advisory: only the meta group changes the membership or reacts to a
+// failed node (invariant: map-is-desired-state).
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex, NodeId } from "../base/ids.ts";
@@ -23,20 +31,26 @@ import {
   UNWELLNESS_MAX,
 } from "./types.ts";
 
-/** Refutations that a node may make between two starts: with more, it would reach its next start's incarnations. */
+/**
+ * Range of incarnation numbers reserved for each process start. More refutations than this would
+ * overlap with the next start's range.
+ */
 const INCARNATIONS_PER_LIFE = 2 ** 26;
 
 interface GossipOptions {
   readonly nodeId: NodeId;
-  /** Starts of this node so far: what it says after a start overrides what it said before. */
+  /**
+   * Number of times that this node has started. It makes updates sent after a restart override
+   * earlier updates.
+   */
   readonly boots: number;
   readonly random: Random;
-  /** The round trip to a member, so that a far one has time to answer; 0 if it is not known. */
+  /** Returns the round-trip time to a member, or 0 if unknown. It extends the probe timeouts. */
   readonly distanceMs: (nodeId: NodeId) => number;
-  /** Best effort; false when nothing was sent. */
+  /** Sends a message on a best-effort basis. Returns false if nothing was sent. */
   readonly send: (to: NodeId, envelope: Envelope) => boolean;
   readonly onStatus: (nodeId: NodeId, status: Status, before: Status) => void;
-  /** A member knows a map of this epoch, which is newer than all heard of before. */
+  /** Called when a member reports a cluster map epoch that is higher than any seen before. */
   readonly onEpoch: (epoch: LogIndex, from: NodeId) => void;
 }
 
@@ -44,15 +58,21 @@ export class Gossip {
   readonly #options: GossipOptions;
   readonly #table = new MemberTable();
   readonly #suspicions = new Suspicions();
-  /** Pings made for other members: own sequence -> the member that asked, and its sequence. */
+  /**
+   * Indirect probes in flight, keyed by local sequence number. Each value has the requester and its
+   * sequence number.
+   */
   readonly #relayed = new Map<number, { to: NodeId; sequence: number; untilMs: number }>();
-  /** Members still to be probed in this pass over all of them (SWIM §4.3). */
+  /** Members not yet probed in the current randomized round-robin pass (SWIM §4.3). */
   #order: NodeId[] = [];
   #probe: Probe | undefined;
   #nextRoundMs = 0;
   #lastTickMs: number | undefined;
   #sequence = 0;
-  /** 0 while well; slows this node's probes down while the node itself seems to be the slow one. */
+  /**
+   * Lifeguard's local health multiplier, 0 when healthy. It stretches probe timeouts while this
+   * node appears to be the slow party.
+   */
   #unwellness = 0;
   #own: News;
   #toldFiguresMs = -Infinity;
@@ -72,7 +92,7 @@ export class Gossip {
     };
   }
 
-  /** The node's belief of every other member. */
+  /** Returns this node's view of every other member. */
   members(): MemberNews[] {
     return [...this.#table.all()].filter(({ nodeId }) => nodeId !== this.#options.nodeId);
   }
@@ -85,14 +105,17 @@ export class Gossip {
     return this.#unwellness;
   }
 
-  /** Sets the members, as the map names them. The node itself may be among them. */
+  /** Sets the member list from the cluster map. The list may include this node. */
   setMembers(nodeIds: readonly NodeId[], nowMs: number): void {
     this.#table.setMembers([...new Set([...nodeIds, this.#options.nodeId])], nowMs);
     this.#table.take(this.#own, nowMs);
     this.#suspicions.keep((nodeId) => this.#table.get(nodeId) !== undefined);
   }
 
-  /** Sets what this node says of itself. It is told when the epoch moves, else every few seconds at most. */
+  /**
+   * Updates this node's epoch and load. A new epoch is published immediately, and other changes at
+   * most once per `FIGURES_INTERVAL_MS`.
+   */
   setFigures(epoch: LogIndex, load: LoadFigures, nowMs: number): void {
     const moved = epoch !== this.#own.epoch;
     if (!moved && nowMs - this.#toldFiguresMs < FIGURES_INTERVAL_MS) return;
@@ -102,14 +125,14 @@ export class Gossip {
     this.#table.take(this.#own, nowMs);
   }
 
-  /** A link to the member came up: probes it at once instead of when its turn comes. */
+  /** Pings a member immediately. Call this when a link to it is established. */
   contact(nodeId: NodeId): void {
     if (this.#table.get(nodeId) !== undefined) this.#send(nodeId, this.#message("ping"));
   }
 
   // ------------------------------------------------------------------------------------------- time
 
-  /** Drives probes and suspicions; call several times a round. */
+  /** Advances probes and suspicion timeouts. Call this several times per probe interval. */
   tick(nowMs: number): void {
     const gapMs = nowMs - (this.#lastTickMs ?? nowMs);
     this.#lastTickMs = nowMs;
@@ -120,7 +143,10 @@ export class Gossip {
     if (nowMs >= this.#nextRoundMs) this.#startRound(nowMs);
   }
 
-  /** This node did not run: what it did not hear in that time says nothing about other members. */
+  /**
+   * Handles a pause of this process. Missing messages during the pause are not evidence that other
+   * members have failed.
+   */
   #wokeUp(gapMs: number, nowMs: number): void {
     this.#probe = undefined;
     this.#suspicions.postpone(gapMs);
@@ -140,7 +166,8 @@ export class Gossip {
     const target = this.#nextTarget();
     const distanceMs = target === undefined ? 0 : this.#options.distanceMs(target);
     const patience = 1 + this.#unwellness;
-    // Ping and answer; then the same through a helper, who may be as far away.
+    // Allow one round trip for the direct ping and two for an indirect ping through an equally
+    // distant member.
     this.#nextRoundMs = nowMs + (PROBE_INTERVAL_MS + 3 * distanceMs) * patience;
     if (target === undefined) return;
     const ping = this.#message("ping");
@@ -182,7 +209,7 @@ export class Gossip {
     }
     if (!probe.isOver(nowMs)) return;
     this.#probe = undefined;
-    // If helpers did not even send a nack, it may be this node that hears nothing.
+    // Missing nacks suggest that this node, not the target, has the problem.
     const delta = probe.helperCount === 0 ? 1 : probe.helperCount - probe.nackCount;
     this.#unwellness = Math.min(UNWELLNESS_MAX, this.#unwellness + delta);
     const member = this.#table.get(probe.target);
@@ -219,7 +246,8 @@ export class Gossip {
       return void this.#send(to, { kind: "nack", sequence });
     }
     const ping = this.#message("ping");
-    // A member has one probe at a time, so a sound one never needs more than a few.
+    // Bound the relay table. A correct member has only one probe in flight, so this limit is
+    // generous.
     if (this.#relayed.size < 4 * this.#table.size) {
       const untilMs = nowMs + PROBE_TIMEOUT_MS + this.#options.distanceMs(target);
       this.#relayed.set(ping.sequence, { to, sequence, untilMs });
@@ -227,7 +255,9 @@ export class Gossip {
     }
   }
 
-  /** The target answered, itself or through a helper. A late answer counts as much as one in time. */
+  /**
+   * Handles a direct or relayed ack. An ack after the ping timeout still counts within its round.
+   */
   #answered(sequence: number): void {
     const relay = this.#relayed.get(sequence);
     if (relay !== undefined) {
@@ -261,7 +291,7 @@ export class Gossip {
     if (before !== undefined) this.#options.onStatus(now.nodeId, now.status, before);
   }
 
-  /** If a member believes that this node is gone, the node refutes it with a higher incarnation. */
+  /** Refutes a report that this node is suspect or dead by raising its incarnation number. */
   #heardOfSelf(news: News, nowMs: number): void {
     if (news.status === "alive" || news.incarnation < this.#own.incarnation) return;
     this.#own = { ...this.#own, incarnation: news.incarnation + 1, version: 1 };
@@ -274,10 +304,10 @@ export class Gossip {
     return { kind, sequence: this.#sequence };
   }
 
-  /** Every message says that its sender lives, whatever else it carries along. */
+  /** Sends a message with piggybacked updates, always including this node's own alive record. */
   #send(to: NodeId, message: GossipMessage): boolean {
     const news = this.#table.pick().filter(({ nodeId }) => nodeId !== this.#options.nodeId);
-    // A suspect must hear of the suspicion to refute it (Lifeguard's "buddy" rule).
+    // Tell a suspect about the suspicion so that it can refute it (Lifeguard's buddy system).
     const target = this.#table.get(to);
     if (target !== undefined && target.status !== "alive" && !news.some((n) => n.nodeId === to)) {
       news.push(target);

@@ -1,5 +1,5 @@
-// What this node believes of each member, and what of it is still to be passed on (SWIM §4.1, §4.2).
-// Pure bookkeeping: which belief wins, and how often it travels. Sends and times nothing.
+// SWIM membership table and dissemination queue (SWIM §4.1, §4.2). It merges updates by incarnation
+// and status, and selects the updates to piggyback on each message.
 
 import type { NodeId } from "../base/ids.ts";
 import {
@@ -13,10 +13,10 @@ import {
   STATUSES,
 } from "./types.ts";
 
-/** Leaves room for one that the sender adds. */
+/** Maximum number of updates to select. One slot is reserved for the recipient's own status. */
 const PICKED_MAX = NEWS_PER_MESSAGE_MAX - 1;
 
-/** Whether belief `a` overrides belief `b` of the same node. */
+/** Returns true if update `a` overrides update `b` for the same node. */
 function overrides(a: Pick<News, "incarnation" | "status">, b: typeof a): boolean {
   if (a.incarnation !== b.incarnation) return a.incarnation > b.incarnation;
   return STATUSES.indexOf(a.status) > STATUSES.indexOf(b.status);
@@ -29,12 +29,15 @@ function isFresher(a: News, b: News): boolean {
 
 export class MemberTable {
   readonly #members = new Map<NodeId, MemberNews>();
-  /** How often the present belief about a node was passed on. Those told often enough are not in it. */
+  /**
+   * Number of times that each node's current state has been sent. An entry is removed when it
+   * reaches the retransmit limit.
+   */
   readonly #told = new Map<NodeId, number>();
-  /** Nodes about which an old belief has yet to be passed on in this round. */
+  /** Nodes not yet included in the current round-robin pass of `#addFiller`. */
   #filler: NodeId[] = [];
 
-  /** Sets the nodes to watch. Beliefs about others are dropped; new nodes count as alive until there is news. */
+  /** Sets the monitored nodes and forgets all others. New nodes start as alive. */
   setMembers(nodeIds: readonly NodeId[], nowMs: number): void {
     const wanted = new Set(nodeIds.slice(0, MEMBERS_MAX));
     for (const nodeId of this.#members.keys()) {
@@ -70,8 +73,8 @@ export class MemberTable {
   }
 
   /**
-   * Takes a belief in if it is news. Returns the status it replaced if the status changed. Beliefs about
-   * nodes that are not watched are ignored: the map decides which nodes are members.
+   * Merges an update if it is newer. Returns the previous status if the status changed. Updates
+   * about unknown nodes are ignored, because the cluster map defines the membership.
    */
   take(news: News, nowMs: number): Status | undefined {
     const known = this.#members.get(news.nodeId);
@@ -97,7 +100,7 @@ export class MemberTable {
     return changed ? known.status : undefined;
   }
 
-  /** Passes the belief on anew, as seen by another member. */
+  /** Requeues a suspicion for dissemination, attributed to the confirming member `by`. */
   retell(nodeId: NodeId, by: NodeId): void {
     const known = this.#members.get(nodeId);
     if (known === undefined) return;
@@ -105,7 +108,7 @@ export class MemberTable {
     this.#told.set(nodeId, 0);
   }
 
-  /** The next news to pass on: what was told least often first, then one old belief in turn. */
+  /** Selects the updates to piggyback: the least-sent updates first, then one older record. */
   pick(): News[] {
     const limit = RETRANSMIT_MULTIPLIER * Math.ceil(Math.log2(this.size + 1));
     const fresh = [...this.#told].sort((a, b) => a[1] - b[1]).slice(0, PICKED_MAX);
@@ -119,7 +122,10 @@ export class MemberTable {
     return picked;
   }
 
-  /** Infection may miss a node; what circulates for ever reaches every node in the end. */
+  /**
+   * Adds one record in round-robin order. This anti-entropy step eventually reaches nodes that the
+   * bounded retransmissions missed.
+   */
   #addFiller(picked: News[]): void {
     for (let tries = 0; tries < this.size; tries++) {
       if (this.#filler.length === 0) this.#filler = [...this.#members.keys()];

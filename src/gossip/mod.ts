@@ -1,4 +1,4 @@
-// Membership gossip: start reading at gossip.ts.
+// SWIM-based failure detection. Start with `gossip.ts`.
 
 export { decodeEnvelope, encodeEnvelope, GOSSIP_DATAGRAM } from "./codec.ts";
 export { Gossip } from "./gossip.ts";

@@ -1,5 +1,5 @@
-// One round's probe of one member: first direct, then through helpers (SWIM §3.1). Keeps its times and
-// counts; gossip.ts decides what a result means.
+// State of one SWIM probe: a direct ping followed by indirect pings through other members (SWIM
+// §3.1). It tracks deadlines and nack counts, which `gossip.ts` interprets.
 
 import type { NodeId } from "../base/ids.ts";
 
@@ -19,12 +19,12 @@ export class Probe {
     this.#endAtMs = endAtMs;
   }
 
-  /** Helpers that were asked. */
+  /** Number of members that were sent an indirect ping request. */
   get helperCount(): number {
     return this.#helperCount;
   }
 
-  /** Helpers that could not reach the target either, and said so. */
+  /** Number of those members that replied with a nack. */
   get nackCount(): number {
     return this.#nackCount;
   }

@@ -1,5 +1,5 @@
-// How long each suspect has left to refute (SWIM §4.2): long for a lone suspicion, shorter with every
-// other member that confirms it (Lifeguard §IV-B). Times only; gossip.ts decides what follows.
+// Suspicion timeouts (SWIM §4.2). As in Lifeguard §IV-B, a timeout starts long and shrinks
+// logarithmically with each independent confirmation.
 
 import type { NodeId } from "../base/ids.ts";
 import {
@@ -20,8 +20,8 @@ export class Suspicions {
   readonly #suspicions = new Map<NodeId, Suspicion>();
 
   /**
-   * `by` saw that the node did not answer in this incarnation. True if that is a confirmation that
-   * other members should hear of; repeating one changes nothing.
+   * Records that member `by` suspects the node at this incarnation. Returns true if this is a new
+   * confirmation of an existing suspicion, which should be disseminated.
    */
   raise(
     nodeId: NodeId,
@@ -59,17 +59,17 @@ export class Suspicions {
     }
   }
 
-  /** This node did not run for this long: suspects get the time back. */
+  /** Extends all timeouts by `byMs`, to compensate for a pause of this process. */
   postpone(byMs: number): void {
     for (const suspicion of this.#suspicions.values()) suspicion.startMs += byMs;
   }
 
-  /** Suspects whose time is over; each is returned once. */
+  /** Removes and returns the suspects whose timeout has expired. */
   due(nowMs: number): NodeId[] {
     const due: NodeId[] = [];
     for (const [nodeId, { startMs, minMs, confirmedBy }] of this.#suspicions) {
       const maxMs = minMs * SUSPICION_SPREAD;
-      // The member that suspected the node first does not confirm itself.
+      // The member that raised the suspicion does not count as a confirmation.
       const confirmations = Math.min(CONFIRMATIONS_MAX, confirmedBy.size - 1);
       const share = Math.log(confirmations + 1) / Math.log(CONFIRMATIONS_MAX + 1);
       if (nowMs >= startMs + Math.max(minMs, maxMs - (maxMs - minMs) * share)) due.push(nodeId);

@@ -1,21 +1,22 @@
-// The messages of the membership gossip and its settings. Their purpose is explained in SWIM (Das, Gupta,
-// Motivala: "SWIM: Scalable Weakly-consistent Infection-style Process Group Membership Protocol", 2002)
-// and Lifeguard (Dadgar, Phillips, Currey, 2017).
+// Message types and tuning constants for SWIM gossip.
+//
+// Sources: Das, Gupta and Motivala, "SWIM: Scalable Weakly-consistent Infection-style Process Group
+// Membership Protocol" (2002); Dadgar, Phillips and Currey, "Lifeguard" (2017).
 
 import type { LogIndex, NodeId } from "../base/ids.ts";
 
-/** What nodes believe about a node. Ascending: at equal incarnation the later one overrides. */
+/** Member statuses by precedence. At equal incarnation, a later status overrides an earlier one. */
 export const STATUSES = ["alive", "suspect", "dead"] as const;
 export type Status = typeof STATUSES[number];
 
-/** What a node says about its own load. It informs operators and the choice of leaders, and decides nothing. */
+/** Self-reported load of a node. It is advisory, for operators and leader placement. */
 export interface LoadFigures {
-  /** Client requests a second, over the last seconds. */
+  /** Client requests per second, averaged over the last few seconds. */
   readonly requestsPerSecond: number;
-  /** Replicas this node leads. */
+  /** Number of groups that the node leads. */
   readonly leaderCount: number;
   readonly replicaCount: number;
-  /** Length of the write-ahead log. */
+  /** Size of the write-ahead log. */
   readonly logBytes: number;
   readonly diskFreeBytes: number;
 }
@@ -28,60 +29,66 @@ export const NO_LOAD: LoadFigures = {
   diskFreeBytes: 0,
 };
 
-/** What members tell each other about one node. */
+/** A gossip update about one node. */
 export interface News {
   readonly nodeId: NodeId;
   readonly status: Status;
-  /** The member that got no answer from a suspect itself; for other statuses the node itself. */
+  /** For a suspect, the member whose probe failed. For a live node, the node itself. */
   readonly by: NodeId;
-  /** Only the node itself raises it, to refute a suspicion; a restart begins above all earlier ones. */
+  /**
+   * SWIM incarnation number. Only the node itself raises it, on restart or to refute a suspicion.
+   */
   readonly incarnation: number;
-  /** Orders the figures below within an incarnation; only the node itself raises it. */
+  /** Version of `epoch` and `load` within an incarnation. Only the node itself raises it. */
   readonly version: number;
   /** Epoch of the newest map that the node knows. */
   readonly epoch: LogIndex;
   readonly load: LoadFigures;
 }
 
-/** A node as this one sees it. */
+/** This node's view of a member. */
 export interface MemberNews extends News {
-  /** Monotonic time since which it is alive, or since which it is silent (suspect, then dead). */
+  /** Monotonic time of the last transition between alive and unresponsive (suspect or dead). */
   readonly sinceMs: number;
 }
 
 export type GossipMessage =
   | { readonly kind: "ping"; readonly sequence: number }
   | { readonly kind: "ack"; readonly sequence: number }
-  /** Asks the receiver to ping `target` and to pass its answer on under `sequence`. */
+  /** Request to ping `target` and relay its ack with this `sequence`. */
   | { readonly kind: "pingReq"; readonly sequence: number; readonly target: NodeId }
-  /** The target did not answer the helper either; shows that the helper itself is well. */
+  /** Reply that the indirect ping failed. It proves that the relaying member is reachable. */
   | { readonly kind: "nack"; readonly sequence: number };
 
-/** A message with the news that it carries along. */
+/** A message and its piggybacked updates. */
 export interface Envelope {
   readonly message: GossipMessage;
   readonly news: readonly News[];
 }
 
-/** Each round probes one member. */
+/** Protocol period. One member is probed per period. */
 export const PROBE_INTERVAL_MS = 500;
-/** A ping unanswered for this long is tried through other members. Several round trips of a slow network. */
+/**
+ * Time to wait for an ack before probing indirectly. Allows several round trips on a slow network.
+ */
 export const PROBE_TIMEOUT_MS = 150;
-/** Members asked to try (SWIM's k). */
+/** Number of members used for an indirect probe (k in SWIM). */
 export const INDIRECT_PROBES = 3;
-/** Rounds, times log10 of the members, that a suspect has at least to refute. */
+/** Minimum suspicion timeout in protocol periods, scaled by max(1, log10(member count)). */
 export const SUSPICION_ROUNDS_MIN = 4;
-/** A lone suspicion lasts that minimum times this; each confirmation by another member shortens it. */
+/** Ratio of the timeout of an unconfirmed suspicion to the minimum timeout. */
 export const SUSPICION_SPREAD = 4;
-/** Independent confirmations after which only the minimum is left. */
+/** Number of independent confirmations that reduce the timeout to its minimum. */
 export const CONFIRMATIONS_MAX = 3;
-/** News is passed on this often, times log2 of the members. */
+/** Number of times that an update is sent, scaled by ceil(log2(member count + 1)). */
 export const RETRANSMIT_MULTIPLIER = 3;
-/** News in one message beside the sender's own: keeps it under 3 KiB. */
+/** Maximum number of updates per message, excluding the sender's. Keeps messages under 3 KiB. */
 export const NEWS_PER_MESSAGE_MAX = 20;
-/** An unwell node waits at most this many intervals longer before its next probe (Lifeguard §IV-A). */
+/** Maximum local health multiplier, in additional protocol periods (Lifeguard §IV-A). */
 export const UNWELLNESS_MAX = 7;
-/** Figures are told again no sooner than this. */
+/** Minimum interval between load updates. */
 export const FIGURES_INTERVAL_MS = 2000;
-/** Nodes that may be watched. Far above the supported size; bounds what peers can make a node hold. */
+/**
+ * Maximum number of monitored nodes. It bounds memory and is far above the supported cluster size.
+ */
 export const MEMBERS_MAX = 1000;

@@ -1,5 +1,5 @@
-// Decides what may begin now: which steps of a plan beside the moves under way, and whether a member may
-// be drained. Pure; bounds how much moves at a time, never what is to move.
+// Admission control for replica moves. Limits how many planned steps run concurrently, and checks
+// whether an operator's drain or move request is safe. All functions are pure.
 
 import type { NodeId } from "../base/ids.ts";
 import type { BeginMove } from "./commands.ts";
@@ -9,8 +9,9 @@ import { planMoves, type PlannedStep, type StepReason } from "./plan.ts";
 import { type ClusterStatus, isDamaged } from "./status.ts";
 
 /**
- * Why a member should not be drained now, or undefined. It may be the last one, or a partition on it would
- * be left without a quorum, or without a node to go to. For admin verbs; the plan checks the same by itself.
+ * Returns the reason that a member cannot be drained now, or undefined if it can. It may be the
+ * last active member, or one of its partitions may lack a quorum or a destination node. Admin
+ * operations use this check, and the planner makes the same checks itself.
  */
 export function drainObstacle(
   map: ClusterMap,
@@ -28,8 +29,9 @@ export function drainObstacle(
 }
 
 /**
- * Why a move that an operator asks for should not begin, or undefined: the state machine would refuse it, a
- * node it needs is down, or too few of the voters that remain are alive. For admin verbs.
+ * Returns the reason that an operator's move must not start, or undefined if it may. The command
+ * may be invalid, a destination may be down, or the current or resulting voters may lack a live
+ * quorum.
  */
 export function moveObstacle(
   map: ClusterMap,
@@ -59,26 +61,26 @@ export function moveObstacle(
 
 const NO_NODES: ReadonlySet<NodeId> = new Set();
 
-/** How much may move at a time. */
+/** Concurrency limits for moves. */
 export interface MoveLimits {
-  /** Moves under way in the whole cluster. */
+  /** Maximum number of moves in progress in the cluster. */
   readonly movesMax: number;
-  /** Replicas being added to one node. */
+  /** Maximum number of replicas being added to one node. */
   readonly addingPerNodeMax: number;
-  /** The same, for calm steps. */
+  /** Value of `addingPerNodeMax` that applies to low-priority steps (see `isCalm`). */
   readonly calmAddingPerNodeMax: number;
 }
 
 const CALM_REASONS: readonly StepReason[] = ["spread", "balance"];
 
-/** Whether the step makes nothing safer: then it can wait, and the clients' requests go first. */
+/** Returns true for low-priority steps (spreading and balancing), which yield to client traffic. */
 export function isCalm({ reason }: PlannedStep): boolean {
   return CALM_REASONS.includes(reason);
 }
 
 /**
- * The first of `steps` that may begin beside what is under way. Cancellations always may. `resting` nodes
- * are given nothing by calm steps for now.
+ * Returns the steps that may start within `limits`, in order, given the moves in progress.
+ * Cancellations are always admitted. Low-priority steps may not add replicas to `resting` nodes.
  */
 export function admitSteps(
   map: ClusterMap,
@@ -113,7 +115,7 @@ export function admitSteps(
   return admitted;
 }
 
-/** Nodes that get a new replica by the command. */
+/** Returns the nodes that receive a new replica from the command. */
 export function receivers(map: ClusterMap, command: BeginMove): NodeId[] {
   const { replicas, learners } = map.partitions[command.partition];
   const replaced = [...replicas, ...learners]

@@ -1,5 +1,14 @@
-// What the move commands do to a map. Pure. Owns the life of a move: one a partition at a time, with fresh
-// replicaIds. No replica is retired before the group's own final configuration proves that it is out (RULES 10).
+// Pure functions that apply replica move commands to the cluster map.
+//
+// 1. `beginMove` records the desired change and allocates new replica IDs (invariant:
+//    ids-never-reused). A partition has at most one move at a time.
+// 2. The group's leader changes its Raft configuration (`intent.ts`) and reports the result through
+//    `recordConfiguration`.
+// 3. The move ends when the reported configuration matches the target or, after `cancelMove`, the
+//    original voters.
+//
+// A replica is retired only after a reported configuration proves that it has left the group
+// (invariant: map-is-desired-state).
 
 import type { LogIndex, PartitionId, ReplicaId } from "../base/ids.ts";
 import { memberOf, withEntry } from "./apply_members.ts";
@@ -41,7 +50,7 @@ export function beginMove(map: ClusterMap, epoch: LogIndex, command: BeginMove):
   return changed({ ...map, epoch, partitions: withEntry(map, next) });
 }
 
-/** Whether `command` is what began `move`: a repeated proposal. */
+/** Returns true if `command` is a duplicate of the command that started `move`. */
 function isSameMove(entry: PartitionEntry, move: Move, command: BeginMove): boolean {
   const leaving = [...move.removing, ...move.demoting];
   const replaced = entry.replicas.filter((ref) => command.replace.includes(ref.replicaId));
@@ -112,7 +121,10 @@ function beginDataMove(entry: PartitionEntry, epoch: LogIndex, command: BeginMov
   };
 }
 
-/** In the meta group additions are learners first; a damaged learner needs no move at all. */
+/**
+ * Starts a move in the meta group, where new voters are promoted from its learners. A damaged
+ * learner is replaced directly, without a move.
+ */
 function beginMetaMove(entry: PartitionEntry, epoch: LogIndex, command: BeginMove): PartitionEntry {
   const learners = [...entry.learners];
   const dropping = [...entry.dropping];
@@ -128,7 +140,7 @@ function beginMetaMove(entry: PartitionEntry, epoch: LogIndex, command: BeginMov
       learners.push({ replicaId: nextReplicaId++, nodeId });
       continue;
     }
-    // A cancelled replacement may have left a good learner beside the damaged voter.
+    // A cancelled replacement may have left a healthy learner on the damaged voter's node.
     let fresh = newestLearnerOn(entry, nodeId);
     if (fresh === undefined) {
       fresh = { replicaId: nextReplicaId++, nodeId };
@@ -164,11 +176,12 @@ export function cancelMove(map: ClusterMap, epoch: LogIndex, command: CancelMove
 }
 
 /**
- * Takes note of a group's configuration and settles what it proves.
+ * Records a group's committed configuration, and completes the moves and removals that it proves.
  *
- * Ids are never reused and `confIndex` never runs back, so a configuration that equals a move's target
- * is that move's end. That a move was *withdrawn* is proved only by a configuration made from a map
- * that knew of the cancellation: an older map's leader may still promote (see intent.ts on fencing).
+ * Replica IDs are never reused and `confIndex` never decreases, so a configuration that equals a
+ * move's target proves that the move is complete. A cancellation is complete only once the
+ * configuration's epoch is at least `cancelEpoch`, because until then a leader with an older map
+ * could still promote the new replicas. See the epoch fencing in `intent.ts`.
  */
 export function recordConfiguration(
   map: ClusterMap,
@@ -204,7 +217,7 @@ function noteProgress(entry: PartitionEntry, conf: RecordConfiguration): Partiti
   return { ...noted, move: { ...move, phase: "promoted" } };
 }
 
-/** Whether the incoming voters are still as they were before the move. */
+/** Returns true if the move has not changed the incoming voters yet. */
 function isUntouched(move: Move, conf: RecordConfiguration): boolean {
   return !move.adding.some((ref) => conf.voters.includes(ref.replicaId)) &&
     [...move.removing, ...move.demoting].every((ref) => conf.voters.includes(ref.replicaId));
@@ -280,7 +293,7 @@ function idsOf(refs: readonly ReplicaRef[]): ReplicaId[] {
   return refs.map((ref) => ref.replicaId);
 }
 
-/** Same ids, in any order; neither side lists one twice. */
+/** Returns true if both lists have the same IDs in any order. Neither may contain duplicates. */
 function sameIds(a: readonly ReplicaId[], b: readonly ReplicaId[]): boolean {
   return a.length === b.length && a.every((id) => b.includes(id));
 }

@@ -1,4 +1,4 @@
-// What raising the feature level and preferring a zone do to a map. Pure.
+// Pure functions that apply the `preferZone` and `raiseLevel` commands to the cluster map.
 
 import { type LogIndex, META_PARTITION } from "../base/ids.ts";
 import { withEntry } from "./apply_members.ts";
@@ -6,7 +6,10 @@ import type { PreferZone, RaiseLevel } from "./commands.ts";
 import type { ClusterMap } from "./map.ts";
 import { changed, type MetaOutcome, refused, UNCHANGED } from "./result.ts";
 
-/** Where a partition's leader is wanted: a preference, never a condition. A zone without a voter changes nothing. */
+/**
+ * Sets or clears the preferred zone for a partition's leader. The preference has no effect if the
+ * zone has no voter.
+ */
 export function preferZone(map: ClusterMap, epoch: LogIndex, command: PreferZone): MetaOutcome {
   const { partition, zone } = command;
   const entry = map.partitions[partition];
@@ -19,7 +22,10 @@ export function preferZone(map: ClusterMap, epoch: LogIndex, command: PreferZone
   return changed({ ...map, epoch, partitions: withEntry(map, wanted) });
 }
 
-/** Never counts on a member that was not asked. */
+/**
+ * Raises the feature level, provided that the command lists exactly the current members. A member
+ * that joined after the check might not support the level (invariant: level-raise).
+ */
 export function raiseLevel(map: ClusterMap, epoch: LogIndex, command: RaiseLevel): MetaOutcome {
   const { level, members } = command;
   if (level <= map.level) return UNCHANGED;

@@ -1,6 +1,9 @@
-// The genesis record: what the first nodes agree on before any election, and the map that follows from
-// it. Counts as a snapshot at index 1, term 1 of every group, so each log starts at index 2. It must
-// give the same map on every node and in every later version (RULES 8).
+// The genesis record: the bootstrap configuration that the initial nodes agree on before any
+// election, and the first cluster map derived from it.
+//
+// It acts as a snapshot at index 1, term 1 of every group, so each log starts at index 2. The
+// derivation must produce the same map on every node and in every version (invariant:
+// single-genesis).
 
 import type { NodeId } from "../base/ids.ts";
 import { FieldReader, jsonBytes, PartitionFormatError, readDocument } from "./json.ts";
@@ -30,17 +33,17 @@ import { initialPlacement, metaPlacement } from "./initial_placement.ts";
 export type GenesisMember = MemberDetails & { readonly nodeId: NodeId };
 
 export interface Genesis {
-  /** Feature level (base/levels.ts) that all first nodes know: the cluster begins at it. */
+  /** Initial feature level (`base/levels.ts`), which all initial nodes support. */
   readonly level: number;
-  /** 32 hex digits, drawn once by the node that writes the record. */
+  /** 32 hex digits, generated once by the node that writes the record. */
   readonly clusterId: string;
   readonly replication: number;
-  /** Data partitions, 1..PARTITIONS_MAX; fixed for the life of the cluster. */
+  /** Number of data partitions, from 1 to `PARTITIONS_MAX`. It never changes. */
   readonly partitionCount: number;
   readonly members: readonly GenesisMember[];
 }
 
-/** Canonical bytes: members by nodeId, fields in fixed order. */
+/** Encodes the record canonically, with members sorted by node ID and a fixed field order. */
 export function encodeGenesis(genesis: Genesis): Uint8Array<ArrayBuffer> {
   return jsonBytes({
     ...encodeLevel(genesis.level),
@@ -54,7 +57,10 @@ export function encodeGenesis(genesis: Genesis): Uint8Array<ArrayBuffer> {
   });
 }
 
-/** Throws PartitionFormatError for anything but a consistent genesis record of a known version. */
+/**
+ * Decodes a genesis record. Throws `PartitionFormatError` if it is malformed, inconsistent or of an
+ * unknown version.
+ */
 export function decodeGenesis(bytes: Uint8Array): Genesis {
   const fields = readDocument(bytes, "genesis record");
   const level = readLevel(fields);
@@ -77,7 +83,7 @@ export function decodeGenesis(bytes: Uint8Array): Genesis {
   return genesis;
 }
 
-/** The map at epoch 1. Throws PartitionFormatError if the members contradict each other. */
+/** Builds the map for epoch 1. Throws `PartitionFormatError` if the members conflict. */
 export function initialMap(genesis: Genesis): ClusterMap {
   const members = activeMembers(genesis);
   const voters = metaPlacement(members, metaVoterTarget(members.length));

@@ -1,6 +1,9 @@
-// A 64-bit hash in two 32-bit lanes, for rendezvous scores and state hashes. Deterministic on every
-// engine: integer multiplications and IEEE basic operations only. Not for secrets.
-// Mixing steps: MurmurHash3's 32-bit finalizer (Appleby), one constant set per lane.
+// Non-cryptographic 64-bit hash for rendezvous scores and state hashes, computed in two 32-bit
+// lanes. Mixing follows MurmurHash3's 32-bit finalizer (Appleby), with different constants per
+// lane.
+//
+// It uses only integer arithmetic and basic IEEE operations, so results are identical on every
+// JavaScript engine.
 
 /** Two unsigned 32-bit lanes. */
 export interface Hash64 {
@@ -32,26 +35,27 @@ export function hashBytes(bytes: Uint8Array): Hash64 {
   return { high: mixHigh(high ^ low >>> 7), low: mixLow(low ^ high >>> 11) };
 }
 
-/** Hash of `seed` and one integer: a well-mixed draw for every pair. */
+/** Combines `seed` and an integer into a well-mixed hash. */
 export function hashWith(seed: Hash64, integer: number): Hash64 {
   const high = mixHigh(seed.high ^ Math.imul(integer, 0x9e3779b1));
   const low = mixLow(seed.low + Math.imul(integer, 0x85ebca77) ^ high);
   return { high: mixHigh(high ^ low), low };
 }
 
-/** The hash as 16 lower-case hex digits. */
+/** Formats the hash as 16 lower-case hex digits. */
 export function hexOfHash(hash: Hash64): string {
   return hash.high.toString(16).padStart(8, "0") + hash.low.toString(16).padStart(8, "0");
 }
 
-/** The hash as a number in (0, 1): its top 52 bits, centred so that neither end is reached. */
+/** Maps the hash's top 52 bits to the open interval (0, 1). */
 export function unitOfHash(hash: Hash64): number {
   return (hash.high * 2 ** 20 + (hash.low >>> 12) + 0.5) / 2 ** 52;
 }
 
 /**
- * ln(x) for x in (0, 1], from IEEE basic operations alone. `Math.log` may differ in its last bit
- * between engines, and nodes must agree on every comparison of scores. Error below 1e-14.
+ * Computes ln(x) for x in (0, 1] with an error below 1e-14, using only basic IEEE operations.
+ * `Math.log` may differ between engines in its last bit, but nodes must agree on every score
+ * comparison.
  */
 export function naturalLog(x: number): number {
   let exponent = 0;
@@ -59,7 +63,7 @@ export function naturalLog(x: number): number {
     x *= 2;
     exponent--;
   }
-  // ln(x) = 2 artanh(z), z = (x - 1) / (x + 1); |z| <= 0.172, so z^19 ends below 1e-14.
+  // ln(x) = 2 artanh(z) with z = (x - 1) / (x + 1). Since |z| <= 0.172, terms up to z^19 suffice.
   const z = (x - 1) / (x + 1);
   const z2 = z * z;
   let sum = 0;

@@ -1,5 +1,5 @@
-// The first placement of a new cluster. Every node computes it from the genesis record on its own, so it
-// depends on nothing but its arguments, and a change of it is a change of protocol.
+// Initial replica placement for a new cluster. Every node computes it independently from the
+// genesis record, so it must be deterministic, and any change to its result is a protocol change.
 
 import type { NodeId, PartitionId } from "../base/ids.ts";
 import { balance, spread, type StepRules } from "./balance.ts";
@@ -8,14 +8,17 @@ import type { MemberDetails } from "./map.ts";
 
 type Candidate = MemberDetails & { readonly nodeId: NodeId };
 
-/** No data exists yet, so every step is free. */
+/** Step costs for a new cluster, in which no move copies data. */
 const NO_DATA: StepRules = { cost: () => "planned", left: () => false, moved: () => {} };
 
 function layoutOf(members: readonly Candidate[]): Layout {
   return new Layout(members.map((member): LayoutNode => ({ ...member, eligible: true })));
 }
 
-/** The nodes of data partitions 1..partitionCount (at [0], [1], …): min(replication, members) each. */
+/**
+ * Returns the nodes of each data partition, with partition 1 at index 0. Each partition gets
+ * min(replication, member count) nodes.
+ */
 export function initialPlacement(
   partitionCount: number,
   members: readonly Candidate[],
@@ -36,7 +39,7 @@ export function initialPlacement(
   );
 }
 
-/** The nodes of the meta group's first voters. */
+/** Returns the nodes for the meta group's initial voters. */
 export function metaPlacement(members: readonly Candidate[], voterCount: number): NodeId[] {
   const layout = layoutOf(members);
   while (layout.holders(0).length < voterCount) layout.add(0, layout.bestTarget(0));

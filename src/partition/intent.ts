@@ -1,11 +1,18 @@
-// What a group's leader must do next so that its configuration becomes what the map intends. This is a
-// pure function of the map entry and the group's state, so any leader can go on from any half-done state.
-// It must never act from a map older than the one from which the present configuration was made.
+// Reconciler that moves a Raft group's configuration toward the desired state in the cluster map
+// (invariant: map-is-desired-state).
 //
-// Fencing: every configuration change carries the epoch of the map that asked for it, and the applied
-// configuration keeps it (`confEpoch`, in log checkpoints and snapshots). A leader whose map is older
-// than that proposes nothing. So once a change made from a map that cancels a move has been applied, no
-// later leader can promote what the meta group is about to retire, however old its map.
+// `nextStep` is a pure function of the map entry and the group's state, so a new leader can resume
+// a move at any point. A move has these steps:
+//
+// 1. Add the new replicas as learners and wait until they have caught up.
+// 2. Transfer leadership if the leader is being removed.
+// 3. Promote the new replicas and remove the old replicas in one configuration change.
+// 4. Report the final configuration to the meta group.
+//
+// Epoch fencing: every configuration change carries the epoch of the map that requested it, which
+// is persisted as `confEpoch` in the WAL and in snapshots. A leader whose map is older than
+// `confEpoch` proposes nothing. Therefore, once a change from a map that cancels a move has been
+// applied, no leader with a stale map can promote a replica that the meta group is about to retire.
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex, ReplicaId } from "../base/ids.ts";
@@ -20,13 +27,16 @@ import {
 } from "./map.ts";
 
 /**
- * Entries a learner may lack and still be promoted: it catches up while the change commits, however
- * large each is.
+ * Maximum lag in entries, of any size, at which a learner may be promoted. It catches up while the
+ * change commits.
  */
 export const CATCH_UP_LAG_ENTRIES_MAX = 16;
-/** A learner that lacks more than that is promoted only if all it lacks was committed within this time. */
+/**
+ * Maximum lag in time. A learner that exceeds the entry limit may still be promoted if all its
+ * missing entries were committed within this period.
+ */
 export const CATCH_UP_LAG_MS_MAX = 1000;
-/** Changes one configuration entry carries; a cluster that grows by many nodes takes several. */
+/** Maximum number of learner changes per configuration entry. More changes take several entries. */
 export const CHANGES_PER_ENTRY_MAX = 16;
 
 /** The configuration a replica has applied. */
@@ -36,31 +46,37 @@ export interface GroupConfiguration {
   readonly votersOutgoing: readonly ReplicaId[];
   readonly learners: readonly ReplicaId[];
   readonly learnersNext: readonly ReplicaId[];
-  /** Whether Raft leaves the joint configuration by itself. */
+  /** Whether Raft leaves the joint configuration automatically. */
   readonly autoLeave: boolean;
-  /** Index of the entry that made it, in the group's log; 1 for genesis. */
+  /** Index of the entry that created this configuration, or 1 for genesis. */
   readonly confIndex: LogIndex;
-  /** Epoch that entry carried; 1 for genesis. Raft's own leaving of a joint configuration keeps it. */
+  /**
+   * Map epoch of that entry, or 1 for genesis. Automatically leaving a joint configuration does not
+   * change it.
+   */
   readonly confEpoch: LogIndex;
 }
 
 export interface ReplicaProgress {
   readonly matchIndex: LogIndex;
-  /** Heard from within the last election timeout. */
+  /** Whether the replica responded within the last election timeout. */
   readonly recentActive: boolean;
 }
 
-/** A group as its leader sees it. */
+/** State of a group as seen by its leader. */
 export interface GroupStatus {
-  /** The leader's own replicaId. */
+  /** Replica ID of the leader. */
   readonly self: ReplicaId;
   readonly configuration: GroupConfiguration;
-  /** A configuration change is in the log and not yet applied, or a transfer is under way. */
+  /** Whether a configuration change is unapplied or a leadership transfer is in progress. */
   readonly busy: boolean;
   readonly commitIndex: LogIndex;
-  /** The commit index as of CATCH_UP_LAG_MS_MAX ago, or earlier; undefined if it was not noted then. */
+  /**
+   * Commit index sampled at least `CATCH_UP_LAG_MS_MAX` ago, or undefined if there is no such
+   * sample.
+   */
   readonly committedBefore: LogIndex | undefined;
-  /** Of every replica in the configuration; the leader's own entry is not looked at. */
+  /** Progress of each replica in the configuration. The leader's own entry is ignored. */
   readonly progress: ReadonlyMap<ReplicaId, ReplicaProgress>;
 }
 
@@ -70,30 +86,32 @@ export interface ConfigurationChange {
 }
 
 export type IntentStep =
-  /** Propose one entry with all `changes` (joint with automatic leaving if there are several), carrying
-   * `epoch` ({@linkcode encodeEpoch}). */
+  /**
+   * Propose one entry with all `changes` and with `epoch` as its context ({@linkcode encodeEpoch}).
+   * Several changes use joint consensus with automatic leaving.
+   */
   | {
     readonly kind: "change";
     readonly changes: readonly ConfigurationChange[];
     readonly epoch: LogIndex;
   }
-  /** Propose the empty change that leaves a joint configuration, carrying `epoch`. */
+  /** Propose the empty change that leaves a joint configuration, with `epoch` as its context. */
   | { readonly kind: "leaveJoint"; readonly epoch: LogIndex }
-  /** Hand leadership over; the next leader goes on. */
+  /** Transfer leadership. The new leader continues the move. */
   | { readonly kind: "transfer"; readonly to: ReplicaId }
-  /** Propose the command to the meta group, again and again until the map shows it. */
+  /** Propose the command to the meta group, and retry until the map reflects it. */
   | { readonly kind: "record"; readonly command: RecordConfiguration }
-  /** A move is under way but cannot go on yet; `reason` is for people. */
+  /** Wait, because the move cannot proceed yet. `reason` is human-readable. */
   | { readonly kind: "wait"; readonly reason: string };
 
-/** An epoch as a configuration change carries it: 8 bytes, big-endian. */
+/** Encodes an epoch as the context of a configuration change: 8 bytes, big-endian. */
 export function encodeEpoch(epoch: LogIndex): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(8);
   new DataView(bytes.buffer).setBigUint64(0, BigInt(epoch));
   return bytes;
 }
 
-/** Inverse of {@linkcode encodeEpoch}; undefined for anything else. */
+/** Decodes the output of {@linkcode encodeEpoch}. Returns undefined for any other input. */
 export function decodeEpoch(bytes: Uint8Array): LogIndex | undefined {
   if (bytes.length !== 8) return undefined;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -101,7 +119,7 @@ export function decodeEpoch(bytes: Uint8Array): LogIndex | undefined {
   return Number.isSafeInteger(epoch) ? epoch : undefined;
 }
 
-/** What `configuration` looks like to the meta group. */
+/** Builds the command that reports a configuration to the meta group. */
 export function recordOf(entry: PartitionEntry, conf: GroupConfiguration): RecordConfiguration {
   return {
     kind: "recordConfiguration",
@@ -115,8 +133,9 @@ export function recordOf(entry: PartitionEntry, conf: GroupConfiguration): Recor
 }
 
 /**
- * The leader's next step towards `entry`, taken from a map of epoch `epoch`; null if there is nothing
- * to do. Take it, wait until it has been applied, ask again.
+ * Returns the leader's next step toward `entry`, which comes from the map at `epoch`, or null if
+ * the group is up to date. The caller performs the step, waits for it to be applied and calls
+ * again.
  */
 export function nextStep(
   entry: PartitionEntry,
@@ -137,7 +156,7 @@ export function nextStep(
   const changes = learnerChanges(entry, conf, cancelling);
   if (changes.length > 0) return { kind: "change", changes, epoch };
   if (needsFence(entry, conf, cancelling)) {
-    // A change that changes nothing, for the epoch it carries: the leader is a voter already.
+    // The leader is already a voter, so this no-op change only advances `confEpoch`.
     return { kind: "change", changes: [{ type: "addVoter", replicaId: group.self }], epoch };
   }
   if (entry.dropping.length > 0 || cancelling) return record(entry, conf);
@@ -146,14 +165,17 @@ export function nextStep(
   return null;
 }
 
-/** Whether the move is to be withdrawn and still can be: no addition votes yet, and every leaving voter still does. */
+/**
+ * Returns true if cancellation was requested and is still possible: no new replica is a voter yet,
+ * and every departing voter is still a voter.
+ */
 function isWithdrawable(move: Move | undefined, conf: GroupConfiguration): boolean {
   return move !== undefined && move.cancelEpoch !== undefined &&
     !move.adding.some((ref) => conf.voters.includes(ref.replicaId)) &&
     [...move.removing, ...move.demoting].every((ref) => conf.voters.includes(ref.replicaId));
 }
 
-/** Learners to add and to take out, in one entry. Neither touches a majority. */
+/** Returns the learner additions and removals for one entry. They do not affect the quorum. */
 function learnerChanges(
   entry: PartitionEntry,
   conf: GroupConfiguration,
@@ -177,13 +199,16 @@ function learnerChanges(
   return changes.slice(0, CHANGES_PER_ENTRY_MAX);
 }
 
-/** Whether a replica is about to be retired that a leader with an older map might still bring in. */
+/**
+ * Returns true if a leader with an older map could still add or promote a replica that is about to
+ * be retired.
+ */
 function needsFence(entry: PartitionEntry, conf: GroupConfiguration, cancelling: boolean): boolean {
   return entry.dropping.some((ref) => ref.sinceEpoch > conf.confEpoch) ||
     cancelling && entry.move!.cancelEpoch! > conf.confEpoch;
 }
 
-/** From here on every addition is a learner or a voter. */
+/** Returns the next step of a move whose new replicas are all learners or voters. */
 function moveStep(
   entry: PartitionEntry,
   move: Move,
@@ -204,7 +229,7 @@ function moveStep(
   if (leaving.includes(self)) {
     const heir = bestHeir(conf.voters.filter((id) => !leaving.includes(id)), group);
     if (heir !== undefined) return { kind: "transfer", to: heir };
-    // No voter that stays can lead: the additions become voters first, then one of them takes over.
+    // No remaining voter can become leader, so promote the new replicas first and transfer later.
     if (promoting.length === 0) return wait("no other voter can take the leadership over");
     return guarded(entry, group, [...conf.voters, ...promoting.map((ref) => ref.replicaId)], {
       kind: "change",
@@ -224,12 +249,12 @@ function moveStep(
   });
 }
 
-/** The voters of a move that goes on, cancelled too late or not at all. */
+/** Returns the voters after the move completes, ignoring any cancellation. */
 function targetVoters(entry: PartitionEntry, move: Move): ReplicaRef[] {
   return intendedVoters({ ...entry, move: { ...move, phase: "promoted" } });
 }
 
-/** The step, unless the voters after it would have no live majority. */
+/** Returns `step`, or a wait if the resulting voters would lack a live majority. */
 function guarded(
   entry: PartitionEntry,
   group: GroupStatus,
@@ -251,7 +276,7 @@ function isCaughtUp(replicaId: ReplicaId, group: GroupStatus): boolean {
     group.committedBefore !== undefined && matchIndex >= group.committedBefore;
 }
 
-/** The live voter that is furthest ahead; the lowest id of several. */
+/** Returns the active voter with the highest match index. Ties go to the lowest ID. */
 function bestHeir(voters: readonly ReplicaId[], group: GroupStatus): ReplicaId | undefined {
   let best: ReplicaId | undefined;
   let bestMatch = -1;

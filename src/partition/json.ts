@@ -1,15 +1,17 @@
-// Strict reading of the JSON documents this folder keeps in logs, snapshots and genesis records. Owns
-// the rule that a document has exactly the fields its version names: a missing, mistyped or unknown
-// one is refused by path, never guessed or skipped.
+// Strict JSON decoding for meta commands, cluster maps and genesis records. An object must have
+// exactly the fields that its version defines. A missing, mistyped or unknown field is an error
+// that includes the field's path.
 
 import { utf8Bytes, utf8TextOrUndefined } from "../base/bytes.ts";
 
-/** A document from disk or a peer that is not what its version says. The message names the field. */
+/** Thrown when data from disk or a peer does not match its format. The message names the field. */
 export class PartitionFormatError extends Error {
   override name = "PartitionFormatError";
 }
 
-/** UTF-8 JSON. Callers build `value` with a fixed field order, so equal values give equal bytes. */
+/**
+ * Encodes `value` as UTF-8 JSON. Callers use a fixed field order, so that the result is canonical.
+ */
 export function jsonBytes(value: unknown): Uint8Array<ArrayBuffer> {
   return utf8Bytes(JSON.stringify(value));
 }
@@ -27,7 +29,10 @@ export function readDocument(bytes: Uint8Array, what: string): FieldReader {
   return FieldReader.of(value, what);
 }
 
-/** Takes the fields of one JSON object one by one; {@linkcode FieldReader.end} refuses leftovers. */
+/**
+ * Reads and validates the fields of a JSON object. {@linkcode FieldReader.end} rejects any field
+ * that was not read.
+ */
 export class FieldReader {
   readonly #fields: Readonly<Record<string, unknown>>;
   readonly #path: string;
@@ -46,12 +51,12 @@ export class FieldReader {
     return new FieldReader(value as Record<string, unknown>, path);
   }
 
-  /** Whether the object has the field; for optional ones. */
+  /** Returns true if the object has the field. */
   has(name: string): boolean {
     return Object.hasOwn(this.#fields, name);
   }
 
-  /** A safe integer in [min, max]. */
+  /** Reads a safe integer in [min, max]. */
   integer(name: string, min: number, max: number = Number.MAX_SAFE_INTEGER): number {
     const value = this.#take(name);
     if (!Number.isSafeInteger(value) || (value as number) < min || (value as number) > max) {
@@ -60,7 +65,7 @@ export class FieldReader {
     return value as number;
   }
 
-  /** A string that `isValid` accepts; `expected` is the words of the error. */
+  /** Reads a string that satisfies `isValid`. `expected` describes valid values in the error. */
   string(name: string, isValid: (text: string) => boolean, expected: string): string {
     const value = this.#take(name);
     if (typeof value !== "string" || !isValid(value)) this.fail(name, `expected ${expected}`);
@@ -79,7 +84,7 @@ export class FieldReader {
     return value;
   }
 
-  /** An array of at most `lengthMax` items, each read by `readItem`. */
+  /** Reads an array of at most `lengthMax` items, decoding each with `readItem`. */
   array<T>(name: string, lengthMax: number, readItem: (item: unknown, path: string) => T): T[] {
     const value = this.#take(name);
     if (!Array.isArray(value)) this.fail(name, "expected an array");
@@ -87,7 +92,7 @@ export class FieldReader {
     return value.map((item, i) => readItem(item, `${this.#path}.${name}[${i}]`));
   }
 
-  /** An array of safe integers of at least `min`. */
+  /** Reads an array of safe integers that are all at least `min`. */
   integers(name: string, lengthMax: number, min: number): number[] {
     return this.array(name, lengthMax, (item, path) => {
       if (!Number.isSafeInteger(item) || (item as number) < min) {
@@ -103,7 +108,7 @@ export class FieldReader {
     return FieldReader.of(this.#take(name), `${this.#path}.${name}`);
   }
 
-  /** Throws if a field was not taken: it belongs to a version this code does not know. */
+  /** Throws if any field was not read, because it must belong to an unknown format version. */
   end(): void {
     for (const name of Object.keys(this.#fields)) {
       if (!this.#taken.has(name)) this.fail(name, "unknown field");

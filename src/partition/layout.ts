@@ -1,35 +1,39 @@
-// A scratch copy of which node holds which replicas, on which placement tries out changes. Owns loads,
-// spread penalties and rendezvous scores; it decides nothing and never touches a map.
-// Weighted rendezvous hashing: Schindelhauer and Schomaker, "Weighted Distributed Hash Tables", 2005.
+// Mutable model of replica placement, on which the planner tries out changes. It computes node
+// loads, failure-domain penalties and weighted rendezvous hashing scores.
+//
+// Source: Schindelhauer and Schomaker, "Weighted Distributed Hash Tables" (2005).
 
 import { utf8Bytes } from "../base/bytes.ts";
 import type { NodeId, PartitionId } from "../base/ids.ts";
 import { type Hash64, hashBytes, hashWith, naturalLog, unitOfHash } from "./hash.ts";
 
-/** A node as placement sees it. */
+/** Properties of a node that affect placement. */
 export interface LayoutNode {
   readonly nodeId: NodeId;
   readonly host?: string;
   readonly zone?: string;
   readonly weight: number;
-  /** May be given replicas. */
+  /** Whether the node may receive replicas. */
   readonly eligible: boolean;
 }
 
-/** One shared host outweighs any number of shared zones: 7 replicas make 21 pairs. */
+/**
+ * Penalty for two replicas on one host. It outweighs all zone penalties, since 7 replicas form only
+ * 21 pairs.
+ */
 const HOST_PAIR_PENALTY = 1000;
 
-/** Nodes are named by their place in `nodes`, partitions by number. */
+/** Assignment of partitions to nodes. Nodes are identified by their index in `nodes`. */
 export class Layout {
   readonly nodes: readonly LayoutNode[];
-  /** Replicas a node holds. */
+  /** Number of replicas on each node. */
   readonly loads: Int32Array;
   readonly #seeds: readonly Hash64[];
   readonly #host: Int32Array;
   readonly #zone: Int32Array;
-  /** Whether any two nodes share a failure domain; if none do, penalties are 0. */
+  /** Whether any two nodes share a failure domain. If not, all penalties are 0. */
   readonly #shared: boolean;
-  /** Scores by partition and node, made when asked for; NaN until then. */
+  /** Lazily computed scores by partition and node. NaN means not yet computed. */
   readonly #scores: Float64Array[] = [];
   readonly #holders: number[][] = [];
   readonly #held: Set<PartitionId>[];
@@ -46,12 +50,12 @@ export class Layout {
     this.#versions = new Int32Array(nodes.length);
   }
 
-  /** Nodes that hold `partition`. */
+  /** Returns the nodes that have a replica of `partition`. */
   holders(partition: PartitionId): readonly number[] {
     return this.#holders[partition] ?? [];
   }
 
-  /** Partitions that `node` holds. */
+  /** Returns the partitions that have a replica on `node`. */
   held(node: number): ReadonlySet<PartitionId> {
     return this.#held[node];
   }
@@ -60,7 +64,7 @@ export class Layout {
     return this.#held[node].has(partition);
   }
 
-  /** Changes whenever a partition that `node` holds or held has changed. */
+  /** Returns a counter that increases whenever the replica set of a partition on `node` changes. */
   version(node: number): number {
     return this.#versions[node];
   }
@@ -79,7 +83,10 @@ export class Layout {
     this.loads[node]--;
   }
 
-  /** Rendezvous score: the higher, the more `node` is `partition`'s. Proportional to weight on average. */
+  /**
+   * Returns the weighted rendezvous score of `node` for `partition`. A node has the highest score
+   * with a probability proportional to its weight.
+   */
   score(partition: PartitionId, node: number): number {
     const scores = this.#scores[partition] ??= new Float64Array(this.nodes.length).fill(NaN);
     if (Number.isNaN(scores[node])) {
@@ -89,7 +96,7 @@ export class Layout {
     return scores[node];
   }
 
-  /** How badly `holders` share failure domains; 0 is best. */
+  /** Returns the penalty for shared failure domains among `holders`. 0 is best. */
   penalty(holders: readonly number[]): number {
     if (!this.#shared) return 0;
     let penalty = 0;
@@ -102,7 +109,7 @@ export class Layout {
     return penalty;
   }
 
-  /** The share of {@linkcode penalty} that `node` has beside the holders, itself and `except` left out. */
+  /** Returns the {@linkcode penalty} between `node` and the other holders, ignoring `except`. */
   penaltyBeside(holders: readonly number[], node: number, except = -1): number {
     if (!this.#shared) return 0;
     let penalty = 0;
@@ -114,22 +121,26 @@ export class Layout {
     return penalty;
   }
 
-  /** Orders nodes by how full they would be with one more replica, for their weight. */
+  /** Compares nodes by weighted load after adding one replica. */
   compareFill(a: number, b: number): number {
     return (2 * this.loads[a] + 1) * this.nodes[b].weight -
       (2 * this.loads[b] + 1) * this.nodes[a].weight;
   }
 
-  /** Whether a replica fewer on `from` and one more on `to` evens the loads out. Such steps strictly
-   * reduce the sum of load²/weight, so they come to an end; equal weights end at most one apart. */
+  /**
+   * Returns true if moving one replica from `from` to `to` improves the balance. Each such move
+   * strictly reduces the sum of load²/weight, so balancing terminates, with equally weighted nodes
+   * at most one replica apart.
+   */
   evens(from: number, to: number): boolean {
     return (2 * this.loads[to] + 1) * this.nodes[from].weight <
       (2 * this.loads[from] - 1) * this.nodes[to].weight;
   }
 
   /**
-   * The best node to take a replica of `partition`, or -1: least shared failure domains, then least
-   * full, then highest score. `except` holds a replica that is about to go.
+   * Returns the best node for a new replica of `partition`, or -1 if there is none. Prefers the
+   * lowest penalty, then the lowest load, then the highest score. `except` is a node whose replica
+   * is being replaced.
    */
   bestTarget(partition: PartitionId, except = -1): number {
     const holders = this.holders(partition);
@@ -154,7 +165,7 @@ export class Layout {
   }
 }
 
-/** Equal labels get equal numbers; a node without a label shares its domain with no other node. */
+/** Maps equal labels to equal numbers. Each unlabelled node gets a unique number. */
 function labelNumbers(labels: readonly (string | undefined)[]): Int32Array {
   const numbers = new Map<string, number>();
   return Int32Array.from(labels, (label, i) => {

@@ -1,6 +1,9 @@
-// Which groups should change their leader so that every node leads its share. Pure; proposes transfers
-// and nothing else. An assignment is even when no chain of transfers makes it more so.
-// Harvey, Ladner, Lovasz and Tamir, "Semi-matchings for bipartite graphs and load balancing", 2006.
+// Leader balancing as a semi-matching problem: plans leadership transfers so that each node leads
+// its weighted share of partitions. The assignment is optimal when no chain of transfers improves
+// it.
+//
+// Source: Harvey, Ladner, Lovász and Tamir, "Semi-matchings for bipartite graphs and load
+// balancing" (2006).
 
 import type { NodeId, PartitionId, ReplicaId } from "../base/ids.ts";
 import type { ClusterMap, PartitionEntry } from "./map.ts";
@@ -15,19 +18,20 @@ export interface LeaderTransfer {
 /** A partition whose leader may change. */
 interface Movable {
   readonly partition: PartitionId;
-  /** Nodes, as numbers, that could lead it. */
+  /** Indexes of the nodes that may lead the partition. */
   readonly candidates: readonly number[];
-  /** The candidates are those of a preferred zone. */
+  /** Whether the candidates are restricted to a preferred zone. */
   readonly pinned: boolean;
 }
 
 /**
- * The transfers that even leadership out over the data partitions. Afterwards two nodes of equal weight lead
- * numbers of partitions that are at most one apart, if their numbers of replicas are, too, and no replica has a
- * preferred zone. None are proposed while that holds already, and none for partitions in a move or without a
- * known leader: those count where they are.
+ * Returns the transfers that balance leadership of the data partitions. `leaders` maps each
+ * partition to its known leader.
  *
- * `leaders` gives the node that leads each partition, as far as it is known.
+ * Afterwards, the leader counts of equally weighted nodes differ by at most one, provided that
+ * their replica counts do too and no partition has a preferred zone. A balanced cluster needs no
+ * transfers. Partitions with a move in progress count toward their current leader but are not
+ * transferred. Partitions without a known leader are ignored.
  */
 export function planLeaders(
   map: ClusterMap,
@@ -89,7 +93,10 @@ class LeaderPlan {
     });
   }
 
-  /** Takes leadership off nodes that are being drained, have no room or a slow disk, and to preferred zones. */
+  /**
+   * Moves leadership to preferred zones, and off nodes that are draining, down, low on disk space
+   * or slow.
+   */
   leaveIneligible(): void {
     for (let from = 0; from < this.#led.length; from++) {
       for (const movable of [...this.#led[from]]) {
@@ -103,7 +110,9 @@ class LeaderPlan {
     }
   }
 
-  /** Shifts leadership along chains until none helps. Each strictly reduces the sum of count²/weight. */
+  /**
+   * Applies improving chains until none is left. Each strictly reduces the sum of count²/weight.
+   */
   even(): void {
     while (this.#evenOnce());
   }
@@ -115,7 +124,10 @@ class LeaderPlan {
     return donors.some((donor) => this.#shedFrom(donor));
   }
 
-  /** Breadth first from `donor` to the emptiest node that a shortest chain reaches and that evens out. */
+  /**
+   * Searches breadth-first for the least-loaded node that improves the balance with `donor`, and
+   * shifts leadership along the path to it. Returns false if there is no such node.
+   */
   #shedFrom(donor: number): boolean {
     const cameBy = new Map<number, { from: number; movable: Movable }>();
     const queue = [donor];
@@ -140,7 +152,7 @@ class LeaderPlan {
     return best !== -1;
   }
 
-  /** Every partition whose leader ends elsewhere than it is. */
+  /** Returns a transfer for each partition whose planned leader differs from its current leader. */
   transfers(): LeaderTransfer[] {
     const transfers: LeaderTransfer[] = [];
     this.#led.forEach((led, node) => {
@@ -167,13 +179,13 @@ class LeaderPlan {
       (2 * this.#counts[from] - 1) * this.#weights[to];
   }
 
-  /** Orders nodes by how full they would be with one more. */
+  /** Compares nodes by weighted leader count after adding one leader. */
   #compareFill(a: number, b: number): number {
     return (2 * this.#counts[a] + 1) * this.#weights[b] -
       (2 * this.#counts[b] + 1) * this.#weights[a];
   }
 
-  /** Orders nodes by how full they would be with one fewer. */
+  /** Compares nodes by weighted leader count after removing one leader. */
   #compareExcess(a: number, b: number): number {
     return (2 * this.#counts[a] - 1) * this.#weights[b] -
       (2 * this.#counts[b] - 1) * this.#weights[a];

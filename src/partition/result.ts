@@ -1,37 +1,39 @@
-// How a meta command ends. Types and two constructors only.
+// Result types for meta group commands.
 
 import type { LogIndex } from "../base/ids.ts";
 import type { ClusterMap } from "./map.ts";
 
-/** Why a command was refused. The map is as it was. */
+/** Reason that a command was rejected. A rejected command leaves the map unchanged. */
 export type MetaRefusal =
   | "unknown-member"
   | "unknown-partition"
-  /** A name or an address belongs to another member, or a nodeId came with other details. */
+  /** A name or address belongs to another member, or the node exists with different details. */
   | "conflict"
-  /** A bound of the map is reached. */
+  /** A size limit of the map would be exceeded. */
   | "limit"
-  /** It would leave no active member. */
+  /** No active member would remain. */
   | "last-member"
-  /** The member still holds replicas, or is about to. */
+  /** The member still has replicas, or is about to receive some. */
   | "holds-replicas"
   | "move-in-progress"
   | "no-such-move"
   /** The plan was made from an older map. */
   | "stale"
-  /** The move makes no sense on this map: the detail says why. */
+  /** The move is invalid for the current map. The detail explains why. */
   | "invalid-move"
-  /** The move has gone too far to be cancelled. */
+  /** The move has progressed too far to be cancelled. */
   | "too-late"
-  /** The configuration names replicas that were never handed out. */
+  /** The configuration has no voters or lists a replica ID that was never allocated. */
   | "unexpected-configuration";
 
 export type MetaResult =
-  /** `changed` is false if the command had been carried out before. `epoch` is the map's after the command. */
+  /**
+   * Success. `changed` is false if the command had no effect, and `epoch` is the resulting epoch.
+   */
   | { readonly ok: true; readonly changed: boolean; readonly epoch: LogIndex }
   | { readonly ok: false; readonly code: MetaRefusal; readonly detail: string };
 
-/** What a command does to a map. */
+/** Effect of a command on the map. */
 export type MetaOutcome =
   | { readonly kind: "map"; readonly map: ClusterMap }
   | { readonly kind: "unchanged" }

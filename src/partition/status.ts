@@ -1,25 +1,33 @@
-// What placement knows beside the map: which nodes are silent, and which replicas have a damaged log. The
-// meta group's leader gathers it; it is never part of the replicated state.
+// Cluster health as input to placement: unreachable or constrained nodes and damaged replicas. The
+// meta group's leader collects it, and it is not replicated.
 
 import type { NodeId, PartitionId, ReplicaId } from "../base/ids.ts";
 import { intendedVoters, type PartitionEntry, type ReplicaRef } from "./map.ts";
 
 export interface ClusterStatus {
-  /** Out of reach at present: given nothing, and not counted on for a quorum. Includes the dead. */
+  /**
+   * Unreachable nodes, including dead nodes. They receive no replicas and do not count as live
+   * voters.
+   */
   readonly down: ReadonlySet<NodeId>;
-  /** Silent for `deadAfter` or longer: their replicas are replaced. */
+  /** Nodes unreachable for at least `deadAfter`. Their replicas are replaced. */
   readonly dead: ReadonlySet<NodeId>;
-  /** Short of disk space, and so refusing writes: given no replica, and nothing to lead that another can lead. */
+  /**
+   * Nodes that reject writes for lack of disk space. They receive no replicas and lead only if no
+   * other node can.
+   */
   readonly full: ReadonlySet<NodeId>;
-  /** With slow disks: given nothing to lead that another can lead. */
+  /** Nodes with slow disks. They lead only if no other node can. */
   readonly slow: ReadonlySet<NodeId>;
-  /** Without memory for more values: given no replica. */
+  /** Nodes at their memory limit. They receive no replicas. */
   readonly memoryFull: ReadonlySet<NodeId>;
-  /** Replicas that never again vote under their id (RULES 4), by partition. */
+  /**
+   * Damaged replicas by partition. They never vote again (invariant: damaged-replica-never-votes).
+   */
   readonly damaged: ReadonlyMap<PartitionId, ReadonlySet<ReplicaId>>;
 }
 
-/** Nothing is wrong anywhere. */
+/** Status of a fully healthy cluster. */
 export const ALL_WELL: ClusterStatus = {
   down: new Set(),
   dead: new Set(),
@@ -38,8 +46,8 @@ export function isDamaged(
 }
 
 /**
- * The partition's voters whose log is damaged: those in `status.damaged`, and those that a move replaces on
- * their own node, which may be gone by now.
+ * Returns the partition's damaged voters. This includes voters that a move is replacing in place,
+ * which may already be deleted and no longer reported in `status.damaged`.
  */
 export function lostVoters(entry: PartitionEntry, status: ClusterStatus): ReplicaId[] {
   const { move } = entry;
@@ -52,9 +60,9 @@ export function lostVoters(entry: PartitionEntry, status: ClusterStatus): Replic
 }
 
 /**
- * Whether so many of the partition's voters have a damaged log that the others are no majority, and so can't
- * agree on replacing them (RULES 4). May be wrong for a moment, until the meta group hears that a replacement
- * has become a voter.
+ * Returns true if the undamaged voters are not a majority, so the group cannot replace its damaged
+ * voters. The result may be briefly stale until the meta group learns that a replacement was
+ * promoted.
  */
 export function hasLostQuorum(entry: PartitionEntry, status: ClusterStatus): boolean {
   const count = votersOf(entry).length;

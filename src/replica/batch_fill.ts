@@ -1,65 +1,81 @@
-// Decides when a batch of proposals is full enough to be proposed. Each batch costs every replica a write, a
-// sync and two messages, whatever is in it. Clients that wait for their answers come back together: left alone
-// they split into halves that take turns, and each half costs as much as the whole. So a batch waits for the
-// clients of the previous one: until that has committed, and then for a moment in which they can ask again.
-// To read what they ask may take longer than that moment: the wait goes on as long as rounds of the event loop
-// bring more. Clients that ask at their own pace don't come back then, and would only wait longer: for them a part is
-// enough.
-// Decides by counts and its own short bounds; it must never hold a batch for proposals that do not come.
+// Adaptive batching policy: decides how long a batch of proposals lingers before it is proposed.
+//
+// Each batch costs every replica a write, a sync and two messages, regardless of its size. Without
+// lingering, closed-loop clients split into two alternating groups, which doubles that cost. The
+// policy therefore estimates the number of concurrent clients and waits for them:
+//
+// 1. While an earlier batch is uncommitted, wait for up to `COMMIT_MS_MAX`.
+// 2. After it commits, wait for up to `HOLD_MS_MAX` for its clients to send their next requests.
+// 3. While event loop iterations keep delivering requests, extend that wait to `COMING_MS_MAX`.
+//
+// The batch is sent as soon as it is full. Open-loop clients do not return on cue, so expired
+// lingers lower the threshold for a full batch.
 
 import type { Clock, TimerHandle } from "../platform/ports.ts";
 
-/** Longest wait for the previous batch to commit. If that takes longer, it is better to send than to wait. */
+/** Maximum wait for the previous batch to commit. After that, sending is better than waiting. */
 export const COMMIT_MS_MAX = 4;
-/** Longest wait for the clients of a batch that has committed, while none of them come. */
+/** Maximum wait after a commit if no requests arrive. */
 export const HOLD_MS_MAX = 1;
-/** The same while they come: a slow processor reads {@linkcode FULL_MAX} requests in this time. */
+/**
+ * Maximum wait while requests keep arriving. A slow CPU reads {@linkcode FULL_MAX} in this time.
+ */
 export const COMING_MS_MAX = 8;
-/** Part of the clients that were there lately which makes a batch full: some are always elsewhere. */
+/** Fraction of the estimated clients that makes a batch full. A few clients are always late. */
 const FULL = 0.97;
-/** The same part after waits in vain, one after the other: these clients ask at their own pace. */
+/**
+ * Value of `FULL` after `WAITS_IN_VAIN` consecutive expired lingers, which indicate open-loop
+ * clients.
+ */
 const FULL_IN_VAIN = 0.34;
 const WAITS_IN_VAIN = 8;
-/** A batch waits for all clients if there are no more than these: one that is left behind costs a batch of its own. */
+/**
+ * Client count up to which a batch waits for every client, since a straggler costs a whole batch.
+ */
 const FEW = 8;
-/** Batches for which a wait in vain is remembered. One of a few clients may be missing meanwhile: they pause. */
+/**
+ * Number of batches for which an expired linger lowers the threshold. During that time, one of a
+ * few clients may be missing.
+ */
 const LENIENT_BATCHES = 32;
-/** A batch of this many is always full: waiting would save little, and leave the disks idle. */
+/**
+ * Size at which a batch is always full. Waiting longer would save little and leave the disks idle.
+ */
 export const FULL_MAX = 64;
-/** Rounds of the event loop, one after the other, that bring no client before the wait for them ends. */
+/** Number of consecutive event loop iterations without a request that end the wait. */
 export const EMPTY_ROUNDS = 3;
-/** In place of a time: the event loop's next round. No difference of two times is that small. */
+/** Sentinel delay that means the next event loop iteration. No real duration is this small. */
 export const NEXT_ROUND_MS = Number.MIN_VALUE;
 
-/** Calls `ask` after what {@linkcode BatchFill.holdMs} has returned. */
+/** Schedules `ask` after a delay returned by {@linkcode BatchFill.holdMs}. */
 export function afterHold(
   clock: Pick<Clock, "defer" | "setTimer">,
   holdMs: number,
   ask: () => void,
 ): TimerHandle {
   if (holdMs === NEXT_ROUND_MS) return clock.defer(ask);
-  // Whole milliseconds: what is left of one may be too little to move a clock at all.
+  // Round up, because a fraction of a millisecond may not advance the clock.
   return clock.setTimer(Math.ceil(holdMs), ask);
 }
 
 export class BatchFill {
-  /** Clients that wait at the same time, as seen lately: proposals queued and in the log. */
+  /** Estimated number of concurrent clients, based on recent queued and uncommitted proposals. */
   #clients = 0;
-  /** Waits in vain since a batch that had all its clients. */
+  /** Number of expired lingers since a batch last included all clients. */
   #waitsInVain = 0;
-  /** Batches left for which they are remembered. */
+  /** Number of remaining batches with a lowered threshold. */
   #lenient = 0;
-  /** Since when the batch is kept waiting; undefined while none is. */
+  /** Time at which the current batch started lingering, or undefined. */
   #sinceMs: number | undefined;
-  /** The same, after all earlier ones have committed. */
+  /** Time since which the batch has lingered with no earlier batch uncommitted, or undefined. */
   #idleSinceMs: number | undefined;
-  /** Since then: what was queued when last asked, and the rounds that may still pass without more. */
+  /** Queue length at the previous check. Growth resets `#roundsLeft` to `EMPTY_ROUNDS`. */
   #seen = 0;
   #roundsLeft = 0;
 
   /**
-   * Whether a batch of `queued` proposals gains nothing by a short wait; `waiting` earlier ones are not committed yet. Of
-   * many clients some are always on their way.
+   * Returns true if a batch of `queued` proposals would gain nothing from a short wait. `waiting`
+   * is the number of uncommitted proposals. With many clients, more requests are always imminent.
    */
   isWhole(queued: number, waiting: number): boolean {
     this.#clients = Math.max(this.#clients, queued + waiting);
@@ -67,9 +83,9 @@ export class BatchFill {
   }
 
   /**
-   * `queued` proposals, one at least, could be proposed; `waiting` earlier ones are not committed yet. Returns 0 if
-   * they should be, else when to ask again ({@linkcode afterHold}), if not before: when more has come, or all has
-   * committed.
+   * Returns 0 if the `queued` proposals (at least one) should be proposed now, and otherwise a
+   * delay for {@linkcode afterHold}. `waiting` is the number of uncommitted proposals. The caller
+   * should call again earlier if more proposals arrive or all earlier proposals commit.
    */
   holdMs(queued: number, waiting: number, nowMs: number): number {
     this.#clients = Math.max(this.#clients, queued + waiting);
@@ -88,17 +104,18 @@ export class BatchFill {
     const idleMs = nowMs - this.#idleSinceMs;
     if (idleMs < HOLD_MS_MAX) return HOLD_MS_MAX - idleMs;
     if (idleMs < COMING_MS_MAX && this.#roundsLeft-- > 0) return NEXT_ROUND_MS;
-    // They did not come: some have gone, or they ask less often.
+    // The linger expired, so some clients have left or slowed down.
     this.#clients = (this.#clients + queued) / 2;
     this.#waitsInVain++;
-    // What is remembered is not renewed: now and then a batch has to show whether they come back after all.
+    // Do not extend a lenient period, so that a batch periodically tests whether the clients are
+    // back.
     if (this.#lenient === 0 && (this.#clients <= FEW || this.#waitsInVain >= WAITS_IN_VAIN)) {
       this.#lenient = LENIENT_BATCHES;
     }
     return 0;
   }
 
-  /** From how many proposals on a batch waits for no more. */
+  /** Returns the number of proposals that makes a batch full. */
   #full(): number {
     const clients = this.#clients;
     if (this.#lenient === 0) {
@@ -107,7 +124,7 @@ export class BatchFill {
     return Math.floor(clients * (this.#waitsInVain < WAITS_IN_VAIN ? FULL : FULL_IN_VAIN));
   }
 
-  /** A batch was proposed. */
+  /** Records that a batch was proposed. */
   taken(): void {
     if (this.#lenient > 0) this.#lenient--;
     this.#sinceMs = undefined;

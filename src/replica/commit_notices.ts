@@ -1,21 +1,26 @@
-// Holds appends without entries back for a moment. They tell followers little more than what is committed, and
-// the next append with entries tells that, too. Sent alone, each would cost a write and a read on either side,
-// as much as the entries did, just while the next request needs the processor. The notices of all groups of a
-// node are sent together, if possible with the entries of any group.
-// A network may drop or delay any message, so no safety rests on this.
+// Piggybacks commit index updates by delaying empty appends for 2 to 10 ms.
+//
+// An empty append mainly carries the commit index, which the next non-empty append also carries.
+// Sending it separately costs about as much CPU time as sending entries, just when the next request
+// needs the CPU. Delayed updates of all groups on a node are flushed together, with another group's
+// entries if possible.
+//
+// Raft tolerates delayed and dropped messages, so this does not affect safety.
 
 import type { ReplicaId } from "../base/ids.ts";
 import type { Clock, TimerHandle } from "../platform/ports.ts";
 import type { Message } from "../raft/mod.ts";
 
-/** How long a notice waits for entries to travel with. */
+/** Time that an update waits for an append with entries. */
 const DELAY_MS = 2;
-/** The same at most while proposals are queued, whose entries will go soon. */
+/** Maximum wait while proposals are queued, because their entries will be sent soon. */
 const COMING_MS_MAX = 10;
-/** A notice this old travels with any group's entries; a younger one waits for those of its own group. */
+/**
+ * Age at which an update is sent with any group's entries. Until then it waits for its own group.
+ */
 const RIDE_MS = 1;
 
-/** The notices of all groups of a node. */
+/** Schedules the flushing of delayed commit updates for all groups on a node. */
 export class NoticeBoard {
   readonly #clock: Clock;
   readonly #areEntriesComing: () => boolean;
@@ -23,13 +28,13 @@ export class NoticeBoard {
   #sinceMs = 0;
   #timer: TimerHandle | undefined;
 
-  /** `areEntriesComing`: proposals are queued, which will be sent soon. */
+  /** Creates a flusher. `areEntriesComing` returns true while proposals are queued. */
   constructor(clock: Clock, areEntriesComing: () => boolean) {
     this.#clock = clock;
     this.#areEntriesComing = areEntriesComing;
   }
 
-  /** `holder` holds a notice. */
+  /** Registers a group that has a delayed update. */
   held(holder: CommitNotices): void {
     this.#holders.add(holder);
     if (this.#timer !== undefined) return;
@@ -37,7 +42,10 @@ export class NoticeBoard {
     this.#wait();
   }
 
-  /** Answers to clients may have taken all that time: what they ask next is read before this looks for proposals. */
+  /**
+   * Starts the flush timer. After it fires, one more event loop iteration runs so that pending
+   * client requests are read before checking for proposals.
+   */
   #wait(): void {
     this.#timer = this.#clock.setTimer(DELAY_MS, () => {
       this.#timer = this.#clock.defer(() => {
@@ -48,14 +56,17 @@ export class NoticeBoard {
     });
   }
 
-  /** Entries of `sender` are sent, as a rule to each peer: notices in the same message cost hardly anything. */
+  /**
+   * Flushes delayed updates when `sender` sends entries, because sharing that network write is
+   * nearly free.
+   */
   entriesSent(sender: CommitNotices): void {
     if (this.#timer === undefined || this.#clock.monotonicMs() - this.#sinceMs < RIDE_MS) return;
-    // The sender's own notices are about to be replaced by its entries.
+    // If only the sender has updates, its own entries are about to supersede them.
     if (this.#holders.size > 1 || !this.#holders.has(sender)) this.#release();
   }
 
-  /** `holder` holds nothing any more. */
+  /** Unregisters a group that has no delayed updates left. */
   dropped(holder: CommitNotices): void {
     this.#holders.delete(holder);
     if (this.#holders.size > 0) return;
@@ -71,11 +82,11 @@ export class NoticeBoard {
   }
 }
 
-/** The notices of one group. */
+/** Delayed commit updates of one group. */
 export class CommitNotices {
   readonly #board: NoticeBoard;
   readonly #send: (message: Message) => void;
-  /** The newest notice by receiver. */
+  /** Latest delayed update for each recipient. */
   readonly #held = new Map<ReplicaId, Message>();
 
   constructor(board: NoticeBoard, send: (message: Message) => void) {
@@ -83,7 +94,7 @@ export class CommitNotices {
     this.#send = send;
   }
 
-  /** Takes an append of either kind: sends it at once if it has entries, else holds it back. */
+  /** Sends an append immediately if it has entries, and otherwise delays it. */
   take(message: Message): void {
     if (message.entries.length === 0) {
       this.#held.set(message.to, message);
@@ -94,13 +105,13 @@ export class CommitNotices {
     this.#board.entriesSent(this);
   }
 
-  /** Sends what is held. */
+  /** Sends all delayed updates. */
   release(): void {
     for (const notice of this.#held.values()) this.#send(notice);
     this.#held.clear();
   }
 
-  /** Forgets what is held. */
+  /** Discards all delayed updates. */
   stop(): void {
     this.#held.clear();
     this.#board.dropped(this);

@@ -1,7 +1,7 @@
-// The configuration that a replica has applied, with the entry that made it and the epoch of the map that
-// asked for it: these fence it (partition/intent.ts). Kept beside Raft's own ConfState in log and snapshots.
+// A replica's applied Raft configuration, with the log index and map epoch used for epoch fencing
+// (`partition/intent.ts`). It is stored in the WAL and in snapshots.
 //
-//   encoding: configuration (transport/raft_codec.ts) | confIndex f64 | confEpoch f64
+//   encoding: ConfState (raft/conf_state_codec.ts) | confIndex f64 | confEpoch f64
 
 import { BytesReader, BytesWriter } from "../base/codec.ts";
 import type { LogIndex, ReplicaId } from "../base/ids.ts";
@@ -10,13 +10,13 @@ import { readConfState, writeConfState } from "../raft/conf_state_codec.ts";
 
 export interface AppliedConfiguration {
   readonly confState: ConfState;
-  /** Index of the entry that made it; 1 for genesis. */
+  /** Index of the entry that created the configuration, or 1 for genesis. */
   readonly confIndex: LogIndex;
-  /** Epoch of the map from which it was made; 1 for genesis. */
+  /** Epoch of the map that requested the configuration, or 1 for genesis. */
   readonly confEpoch: LogIndex;
 }
 
-/** Whether replica `id` has any part in a configuration. */
+/** Returns true if replica `id` is a voter or learner in the configuration. */
 export function isMember(
   { voters, votersOutgoing, learners, learnersNext }: ConfState,
   id: ReplicaId,
@@ -30,7 +30,7 @@ export function encodeConfiguration(configuration: AppliedConfiguration): Uint8A
   return writer.f64(configuration.confIndex).f64(configuration.confEpoch).take();
 }
 
-/** Throws CodecError. */
+/** Decodes a configuration. Throws `CodecError` if it is malformed. */
 export function decodeConfiguration(bytes: Uint8Array): AppliedConfiguration {
   const reader = new BytesReader(bytes);
   const confState = readConfState(reader);

@@ -1,15 +1,21 @@
-// Finds out when a quorum of a configuration knows durably that it took effect. After a power cut a replica may have
-// the configuration's entry only in its log. It then still asks the earlier voters, of which one may be deleted. So a
-// later entry must tell that the configuration is committed, and be committed itself: this file proposes that entry.
+// Barrier that detects when a quorum durably knows that a configuration change is committed.
+//
+// After a power loss, a replica may have the change in its log without knowing that it is
+// committed. It would then still depend on the previous voters, one of which may have been deleted.
+// The leader therefore appends an empty entry after applying the change. Replicating that entry
+// persists the new commit index, so the barrier is passed when the entry commits.
 
 import type { LogIndex, Term } from "../base/ids.ts";
 import { NO_DATA, type RawNode } from "../raft/mod.ts";
 
 export class Confirmation {
-  /** The entry that tells of the configuration made at `confIndex`. */
+  /** Barrier entry for the configuration at `confIndex`. */
   #telling: { confIndex: LogIndex; term: Term; index: LogIndex } | undefined;
 
-  /** Proposes the entry that tells of the configuration made at `confIndex`; false if it can't be proposed now. */
+  /**
+   * Proposes the barrier entry for the configuration at `confIndex`. Returns false if it is
+   * dropped.
+   */
   begin(leader: RawNode, confIndex: LogIndex): boolean {
     const result = leader.proposeBatch([NO_DATA]);
     if (result.kind !== "appended") return false;
@@ -17,7 +23,10 @@ export class Confirmation {
     return true;
   }
 
-  /** Whether that entry is committed; undefined if the leader has proposed none in its term. */
+  /**
+   * Returns whether the barrier entry is committed, or undefined if none was proposed for this
+   * configuration in the current term.
+   */
   isDone(leader: RawNode, confIndex: LogIndex): boolean | undefined {
     const telling = this.#telling;
     if (telling?.confIndex !== confIndex || telling.term !== leader.term) return undefined;

@@ -1,4 +1,4 @@
-// The consensus core of a replica, with the settings that all groups share. What other files rely on is asserted.
+// Creates a replica's `RawNode` with the Raft options that all groups share.
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex, ReplicaId } from "../base/ids.ts";
@@ -12,12 +12,15 @@ import {
 import type { Random } from "../platform/ports.ts";
 import { RawNode, type Storage } from "../raft/mod.ts";
 
-/** Ticks without a message from a leader before a follower campaigns; drawn from [n, 2n). */
+/** Election timeout in ticks. The actual timeout is randomized over [n, 2n). */
 export const ELECTION_TICKS = 10;
 /** Ticks between a leader's heartbeats. */
 const HEARTBEAT_TICKS = 2;
 
-/** `applied`: the state goes up to there. `patience`: a factor for the time without a leader. */
+/**
+ * Creates a Raft core. `applied` is the state machine's applied index, and `patience` multiplies
+ * the election timeout.
+ */
 export function newCore(
   id: ReplicaId,
   storage: Storage,

@@ -1,6 +1,8 @@
-// Tells the core in order which of its log orders are done. A snapshot's order is done only when its state is
-// loaded, which takes long, and entries after the snapshot are durable before that. If the core heard of them
-// first, it would forget them and believe that its log ends at the snapshot.
+// FIFO queue that delivers storage acknowledgements to the Raft core in request order.
+//
+// A snapshot request completes only when its state is loaded, so later entries can become durable
+// first. If the core saw their acknowledgement first, it would drop them from its unstable log and
+// conclude that the log ends at the snapshot.
 
 import type { Message } from "../raft/mod.ts";
 
@@ -11,20 +13,22 @@ interface Order {
 
 export class DurableOrder {
   readonly #deliver: (responses: readonly Message[]) => void;
-  /** Durable, not delivered yet, oldest first. *Invariant:* the first one is not done. */
+  /** Durable requests awaiting delivery, oldest first. *Invariant:* the first is not complete. */
   readonly #pending: Order[] = [];
 
   constructor(deliver: (responses: readonly Message[]) => void) {
     this.#deliver = deliver;
   }
 
-  /** The next order is durable and done. */
+  /** Adds a request that is durable and complete. */
   done(responses: readonly Message[]): void {
     if (this.#pending.length === 0) this.#deliver(responses);
     else this.#pending.push({ responses, isDone: true });
   }
 
-  /** The next order is durable; it is done when what is returned is called, once. */
+  /**
+   * Adds a request that is durable but incomplete. Call the returned function once to complete it.
+   */
   begin(responses: readonly Message[]): () => void {
     const order = { responses, isDone: false };
     this.#pending.push(order);

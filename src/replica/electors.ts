@@ -1,11 +1,12 @@
-// The wall clocks of the voters that elected this replica: a new leader's partition time goes by them (RULES 18).
+// Records the wall clocks of the voters that elected this replica. A new leader uses them to
+// initialize partition time (invariant: partition-time).
 
 import type { ReplicaId, Term } from "../base/ids.ts";
 import type { Clock } from "../platform/ports.ts";
 
 export class Electors {
   readonly #clock: Clock;
-  /** Wall clocks of the voters that granted their vote in `#term`, and when that was heard, monotonic. */
+  /** Wall clock of each voter that granted a vote in `#term`, and the monotonic time of receipt. */
   readonly #grants = new Map<ReplicaId, { readonly wallMs: number; readonly heardMs: number }>();
   #term: Term = 0;
 
@@ -13,7 +14,9 @@ export class Electors {
     this.#clock = clock;
   }
 
-  /** `from` granted its vote in `term`. `counts`: before the quorum was there; later votes did not elect. */
+  /**
+   * Records a vote granted by `from`. `counts` is false if it arrived after the election was won.
+   */
   granted(from: ReplicaId, term: Term, wallMs: number, counts: boolean): void {
     if (term !== this.#term) this.#grants.clear();
     this.#term = term;
@@ -21,9 +24,12 @@ export class Electors {
   }
 
   /**
-   * What the wall clocks of the quorum that elected this leader show now, at least; its own included.
-   * The others' votes wait here while this replica's own vote is synced. If their clocks were taken as of their
-   * votes, partition time would fall behind by that wait at each election, and keys would live that much longer.
+   * Returns a lower bound on the current wall clock of each voter in the electing quorum, including
+   * this replica.
+   *
+   * Each reading is advanced by the time since its receipt, because votes wait while the candidate
+   * syncs its own vote. Otherwise partition time would fall behind by that delay at every election,
+   * and keys would expire late.
    */
   wallMs(): number[] {
     const nowMs = this.#clock.monotonicMs();

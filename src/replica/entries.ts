@@ -1,46 +1,47 @@
-// Makes log entries of what is queued: changes share one where they may (store/entries/shared_entry.ts). Owns which part of
-// a proposal stands where in which entry.
+// Packs queued proposals into Raft entries. Independent writes share a batched entry where allowed
+// (`store/entries/shared_entry.ts`), and the result records which changes of each proposal are in
+// each entry.
 
 import { ChangeCursor, EntryGatherer } from "../store/mod.ts";
 
 interface ProposedTogether {
   readonly count: number;
-  /** Whether its changes may share entries, with each other and with others'. */
+  /** Whether the changes may share an entry, with each other or with other proposals. */
   readonly shares: boolean;
 }
 
-/** Commands that came by themselves. */
+/** Individually submitted commands. */
 export interface ProposedCommands extends ProposedTogether {
   readonly envelopes: readonly Uint8Array[];
 }
 
-/** Changes that came together. */
+/** Changes submitted by one request. */
 export interface ProposedChanges extends ProposedTogether {
   readonly envelopes?: undefined;
-  /** Each after its length. */
+  /** Length-prefixed changes. */
   readonly data: Uint8Array;
 }
 
 export type Proposed = ProposedCommands | ProposedChanges;
 
-/** Changes of one proposal that stand side by side in one entry. */
+/** Consecutive changes of one proposal within one entry. */
 export interface Part<P> {
   readonly proposal: P;
-  /** Place of the first within the proposal. */
+  /** Index of the first change within the proposal. */
   readonly first: number;
   readonly count: number;
 }
 
-/** What goes into the log at one index. */
+/** A log entry and the proposals that it contains. */
 export interface ProposedEntry<P> {
   readonly data: Uint8Array;
-  /** Whether it has a result for each change. */
+  /** Whether this is a batched entry, which has one result per change. */
   readonly isShared: boolean;
-  /** In the order of the entry's changes. */
+  /** Parts in the order in which their changes appear in the entry. */
   readonly parts: readonly Part<P>[];
 }
 
-/** The entries of a queue, in its order. */
+/** Packs a queue of proposals into entries, preserving their order. */
 export function entriesOf<P extends Proposed>(queue: readonly P[]): ProposedEntry<P>[] {
   const entries: ProposedEntry<P>[] = [];
   let gatherer = new EntryGatherer();
@@ -48,7 +49,7 @@ export function entriesOf<P extends Proposed>(queue: readonly P[]): ProposedEntr
   const close = () => {
     if (parts.length === 0) return;
     const [{ proposal: { envelopes }, first, count }] = parts;
-    // A change that is alone in its entry stays as it is.
+    // A single command needs no batch wrapper.
     const alone = parts.length === 1 && count === 1 ? envelopes?.[first] : undefined;
     entries.push({ data: alone ?? gatherer.take(), isShared: alone === undefined, parts });
     gatherer = new EntryGatherer();
@@ -98,13 +99,16 @@ export function entriesOf<P extends Proposed>(queue: readonly P[]): ProposedEntr
   return entries;
 }
 
-/** An entry for each change: below the level of shared ones, and for what never shares. */
+/**
+ * Creates one entry per change, for proposals that must not be batched or when the feature level
+ * does not support batching.
+ */
 function entriesAlone<P extends Proposed>(proposal: P & Proposed): ProposedEntry<P>[] {
   let envelopes: readonly Uint8Array[];
   if (proposal.envelopes !== undefined) envelopes = proposal.envelopes;
   else {
     const change = new ChangeCursor(proposal.data);
-    // Copied: the log keeps an entry for longer than what came with it.
+    // Copy the change, so that the log does not keep the entire request buffer alive.
     envelopes = Array.from({ length: proposal.count }, () => {
       change.next();
       return change.envelope.slice();

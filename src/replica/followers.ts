@@ -1,19 +1,22 @@
-// What a leader's core knows of the other members of its group. Functions only.
+// Queries on a Raft leader's view of its followers.
 
 import type { LogIndex, ReplicaId } from "../base/ids.ts";
 import type { RawNode } from "../raft/mod.ts";
 
-/** Whether the leader has heard from replica `id` since its last look at its quorum, or `id` sleeps. */
+/** Returns true if replica `id` has responded since the last quorum check, or is quiesced. */
 export function hears(leader: RawNode, id: ReplicaId): boolean {
   return leader.status().progress.some((one) => one.id === id && one.recentActive);
 }
 
-/** How far the log of replica `id` is known to match the leader's; undefined if it is no member. */
+/** Returns the match index of replica `id`, or undefined if it is not a member. */
 export function matchOf(leader: RawNode, id: ReplicaId): LogIndex | undefined {
   return leader.status().progress.find((one) => one.id === id)?.match;
 }
 
-/** The live voter with the longest log among those that `mayLead`, the leader left out; undefined if none. */
+/**
+ * Returns the best leadership transfer target: the active voter with the highest match index that
+ * satisfies `mayLead`. Returns undefined if no follower qualifies.
+ */
 export function bestHeir(
   leader: RawNode,
   mayLead: (replicaId: ReplicaId) => boolean = () => true,

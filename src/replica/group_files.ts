@@ -1,5 +1,5 @@
-// One group's view of the node's shared log and snapshot folder. Translates between the types of replica/ and those of
-// wal/ and snapshot/; keeps no state.
+// Adapters that give one Raft group access to the node's shared WAL and snapshot store, converting
+// between the types of `replica/` and those of `wal/` and `snapshot/`.
 
 import type { LogIndex, PartitionId } from "../base/ids.ts";
 import { levelOfEntry } from "../base/levels.ts";
@@ -18,7 +18,7 @@ import type {
 import type { SnapshotFile as StoredSnapshotFile, SnapshotStore } from "../snapshot/mod.ts";
 import type { SnapshotMarker, Wal } from "../wal/mod.ts";
 
-/** The first snapshot point of a replica that gets its whole state from its leader. */
+/** Initial snapshot point of a replica that receives its entire state from the leader. */
 export const NO_SNAPSHOT: SnapshotPoint = {
   index: 0,
   term: 0,
@@ -37,7 +37,7 @@ function markerOf(point: SnapshotPoint): SnapshotMarker {
   };
 }
 
-/** A snapshot point in the types of replica/. */
+/** Converts a WAL snapshot marker to a `SnapshotPoint`. */
 export function pointOf(marker: SnapshotMarker | null): SnapshotPoint {
   if (marker === null) return NO_SNAPSHOT;
   const configuration = decodeConfiguration(marker.confState);
@@ -51,7 +51,7 @@ export class SharedGroupLog implements GroupLog {
   readonly #group: PartitionId;
   readonly #onAppend: (entries: LogAppend["entries"]) => void;
 
-  /** `onAppend` is told of all that goes into the log. */
+  /** Creates the adapter. `onAppend` is called with the entries of every append. */
   constructor(
     wal: Wal,
     snapshots: SnapshotStore,
@@ -142,7 +142,7 @@ export class SharedGroupSnapshots implements GroupSnapshots {
     this.#store.markDamaged(this.storedFile(file));
   }
 
-  /** The file in the types of snapshot/. */
+  /** Returns the snapshot store's record of `file`. Throws if the file is no longer available. */
   storedFile(file: SnapshotFile): StoredSnapshotFile {
     const stored = this.#store.find(this.#group, file.point.index);
     if (stored === undefined) {

@@ -1,5 +1,6 @@
-// Hands a leader's proposals and reads to its core, in the rounds that all groups of the node share
-// (proposal_rounds.ts, read_rounds.ts). Whatever the core does not take is refused here, and was never in the log.
+// Submits one group's queued proposals and reads to its Raft core, in the node-wide batches
+// scheduled by `proposal_rounds.ts` and `read_rounds.ts`. A proposal that the core does not accept
+// never enters the log, so it fails as not applied.
 
 import { assert } from "../base/assert.ts";
 import { NONE, type RawNode, Role } from "../raft/mod.ts";
@@ -37,8 +38,8 @@ export class GroupRounds<Result> {
   }
 
   /**
-   * Call when the number of proposals has changed. Those that wait for the end of a transfer take no part in the
-   * rounds: no other group waits for them.
+   * Reports the current proposal counts. Call this whenever they change. Proposals blocked by a
+   * leadership transfer are excluded, so that other groups do not wait for them.
    */
   noteProposals(): void {
     const { queued, waiting } = this.#proposals;
@@ -46,16 +47,16 @@ export class GroupRounds<Result> {
     this.#options.proposalRounds.note(this.#member, isHeld ? 0 : queued, waiting);
   }
 
-  /** Reads have come. */
+  /** Signals that reads are queued. */
   wantReads(): void {
     this.#options.readRounds.want(this.#member);
   }
 
-  /** Proposes what is queued, if its round is open. */
+  /** Proposes the queued entries if the node-wide batch is open. */
   propose(nowMs: number): void {
     if (this.#proposals.queued === 0) return;
-    // Proposals wait for the end of a transfer, as a rule a round trip: if refused now, they would come back
-    // again and again. The end of the leadership, or of the transfer, decides where they go on.
+    // Hold proposals during a leadership transfer, which usually takes one round trip. Rejecting
+    // them would only cause repeated retries. They are rejected or proposed when the transfer ends.
     if (this.#core.leadTransferee !== NONE) return;
     this.noteProposals();
     const { proposalRounds, log } = this.#options;
@@ -72,7 +73,9 @@ export class GroupRounds<Result> {
     }
   }
 
-  /** Begins a round of ReadIndex for the reads that wait, if one is due and there is room for it. */
+  /**
+   * Starts a ReadIndex round for the queued reads, if it is due and the in-flight limit allows it.
+   */
   read(nowMs: number): void {
     const dueInMs = this.#reads.dueInMs(nowMs);
     if (dueInMs === undefined) return this.#options.readRounds.leave(this.#member);
@@ -83,7 +86,7 @@ export class GroupRounds<Result> {
     if (!asked) this.#reads.lostLeadership();
   }
 
-  /** The replica ends. */
+  /** Removes the group from the node-wide batches. */
   stop(): void {
     this.#options.proposalRounds.leave(this.#member);
     this.#options.readRounds.leave(this.#member);

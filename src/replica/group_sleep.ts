@@ -1,41 +1,44 @@
-// When a group goes to sleep, and how it wakes (RULES 12). A sleeping group is not ticked. Owns how long the leader's
-// group has been idle; it must never put a replica to sleep that waits for a tick or a message.
+// Quiescence policy for one group: tracks idle time and decides when the group stops ticking. A
+// replica that is waiting for a tick or a message must never quiesce (invariant: safe-quiescence).
 
 import { type Message, MessageType, type RawNode } from "../raft/mod.ts";
 
-/** Ticks without proposals, reads or news after which a leader puts its group to sleep. */
+/** Number of idle ticks after which a leader quiesces its group. */
 const IDLE_TICKS = 10;
 
 export class GroupSleep {
   readonly #core: RawNode;
   readonly #mayBegin: () => boolean;
-  /** Ticks since the last proposal, read or news. */
+  /** Ticks since the last proposal, read or non-heartbeat message. */
   #idleTicks = 0;
   #wasAsleep = false;
 
-  /** `mayBegin`: nothing in this replica waits, and the node knows of nothing that keeps the group awake. */
+  /**
+   * Creates the policy. `mayBegin` returns true if neither the replica nor the node needs the group
+   * to stay active.
+   */
   constructor(core: RawNode, mayBegin: () => boolean) {
     this.#core = core;
     this.#mayBegin = mayBegin;
   }
 
-  /** A proposal or a read came. */
+  /** Resets the idle timer after a proposal or read. */
   putOff(): void {
     this.#idleTicks = 0;
   }
 
-  /** One tick of a group that is awake. */
+  /** Ticks an active group, or quiesces it if it has been idle long enough. */
   tick(isLeader: boolean): void {
     if (!isLeader || ++this.#idleTicks < IDLE_TICKS || !this.#mayBegin() || !this.#core.quiesce()) {
       this.#core.tick();
     }
   }
 
-  /** Hands the core a message from a peer. */
+  /** Passes a peer's message to the core. */
   step(message: Message): void {
     if (message.type === MessageType.Quiesce && !this.#mayBegin()) {
-      // As a heartbeat it is answered, and the answer keeps the leader awake. A late one, from a leader whose
-      // links have broken since, must not put this replica to sleep.
+      // Treat the message as a heartbeat, whose response keeps the leader active. This stops a
+      // delayed Quiesce message from a disconnected leader from quiescing this replica.
       this.#core.step({ ...message, type: MessageType.Heartbeat, index: 0, logTerm: 0 });
     } else {
       if (!isPulse(message.type)) this.#idleTicks = 0;
@@ -48,12 +51,15 @@ export class GroupSleep {
     this.#core.wake();
   }
 
-  /** Raft repairs what got lost, but a group must not sleep while a member was not told to. */
+  /**
+   * Handles a failed send. Raft retries other messages, but the leader must not stay quiesced if a
+   * member missed the Quiesce message.
+   */
   unsent(message: Message): void {
     if (message.type === MessageType.Quiesce) this.#core.wake();
   }
 
-  /** Whether the group fell asleep or woke up since the last call. */
+  /** Returns true if the group quiesced or woke since the last call. */
   hasTurned(): boolean {
     if (this.#wasAsleep === this.#core.quiescent) return false;
     this.#wasAsleep = this.#core.quiescent;
@@ -61,7 +67,7 @@ export class GroupSleep {
   }
 }
 
-/** Messages that an idle group repeats. */
+/** Returns true for messages that an idle group also sends. */
 function isPulse(type: MessageType): boolean {
   return type === MessageType.Heartbeat || type === MessageType.HeartbeatResponse ||
     type === MessageType.Quiesce;

@@ -1,10 +1,11 @@
-// What a replica asks of the node's shared log, snapshot files and links, group already fixed. Types only.
+// Interfaces through which a replica uses the node's WAL, snapshot files and peer links. Each
+// instance is bound to one group.
 
 import type { LogIndex, ReplicaId, Term } from "../base/ids.ts";
 import type { Entry, HardState, Message } from "../raft/mod.ts";
 import type { AppliedConfiguration } from "./configuration.ts";
 
-/** What a snapshot stands for. */
+/** Log position and configuration that a snapshot represents. */
 export interface SnapshotPoint {
   /** Last index it covers. */
   readonly index: LogIndex;
@@ -13,33 +14,35 @@ export interface SnapshotPoint {
   readonly configuration: AppliedConfiguration;
 }
 
-/** One durable step of a group: any part may be absent. Taken as a whole or not at all. */
+/** An atomic update of a group's durable state. Each part is optional. */
 export interface LogAppend {
   readonly hardState: HardState | null;
-  /** Replace everything from the first one's index on. */
+  /** Entries to append. They overwrite any entries at or after the first index. */
   readonly entries: readonly Entry[];
-  /** The log now begins after this snapshot, whose file is already durable. */
+  /** Snapshot that replaces the log. Its file must already be durable. */
   readonly snapshot: SnapshotPoint | null;
 }
 
 /** One group's view of the shared log. */
 export interface GroupLog {
   /**
-   * Hands `append` to the current batch; `onDurable` runs after the sync that covers it, in order.
-   * Bytes are copied before the call returns.
+   * Adds `append` to the current batch and copies its bytes before returning. `onDurable` runs
+   * after the batch is synced, in append order.
    */
   append(append: LogAppend, onDurable: () => void): void;
-  /** Calls back, in order with `append`, once everything appended so far is durable. Costs no sync. */
+  /** Calls `callback` once all earlier appends are durable, in order. Does not trigger a sync. */
   afterPending(callback: () => void): void;
-  /** Calls back when the sync that is under way has ended, whatever was appended since. */
+  /** Calls `callback` when the sync in flight completes, without waiting for later appends. */
   afterSync(callback: () => void): void;
-  /** Whether a sync is under way: what is appended now waits for the next one. */
+  /** Whether a sync is in flight, in which case new appends wait for the next sync. */
   readonly isSyncing: boolean;
-  /** A configuration took effect at `index`. Durable with the next batch. */
+  /**
+   * Records that a configuration took effect at `index`. It becomes durable with the next batch.
+   */
   recordConfiguration(index: LogIndex, configuration: AppliedConfiguration): void;
-  /** A snapshot file up to `point.index` is durable: entries up to it may go. */
+  /** Records a durable snapshot file, which releases the entries up to `point.index`. */
   snapshotTaken(point: SnapshotPoint): void;
-  /** Bytes of this group's entries since its last snapshot; decides when the next one is due. */
+  /** Size of the group's entries since its last snapshot. It determines when the next is due. */
   readonly bytesSinceSnapshot: number;
 }
 
@@ -51,20 +54,25 @@ export interface SnapshotFile {
 
 /** One group's snapshot files. */
 export interface GroupSnapshots {
-  /** The newest durable and undamaged one. */
+  /** Newest durable, undamaged snapshot. */
   readonly latest: SnapshotFile | undefined;
-  /** The file of exactly the state at `index`. */
+  /** Returns the snapshot at exactly `index`, if there is one. */
   find(index: LogIndex): SnapshotFile | undefined;
-  /** Writes `chunks` in slices that leave the event loop free; resolves when durable. */
+  /**
+   * Writes `chunks` in slices, yielding to the event loop, and resolves once the file is durable.
+   */
   write(point: SnapshotPoint, chunks: Iterator<Uint8Array>): Promise<SnapshotFile>;
-  /** Body chunks of a durable file, each verified; off the event loop between chunks. */
+  /** Reads the verified chunks of a snapshot asynchronously. */
   read(file: SnapshotFile): AsyncIterable<Uint8Array>;
 }
 
 /** Sends messages to the group's replicas on other nodes. */
 export interface ReplicaLinks {
-  /** Best effort; false when it is certain that nothing was sent. */
+  /** Sends a message on a best-effort basis. Returns false if it was definitely not sent. */
   send(to: ReplicaId, message: Message): boolean;
-  /** Ships a snapshot file and then `message`; resolves true when the receiver holds it durably. */
+  /**
+   * Transfers a snapshot file and then `message`. Resolves to true once the receiver has stored the
+   * file durably.
+   */
   sendSnapshot(to: ReplicaId, file: SnapshotFile, message: Message): Promise<boolean>;
 }

@@ -1,24 +1,27 @@
-// What a replica drives: one group's deterministic state machine. Types only.
+// Interface of the deterministic state machine that a replica drives.
 
 import type { LogIndex, Term } from "../base/ids.ts";
 
-/** A frozen copy of a machine's state, cheap to take, read lazily while the machine goes on. */
+/**
+ * Immutable view of a state machine. It is cheap to create and is read lazily while the machine
+ * keeps applying entries.
+ */
 export interface MachineImage {
-  /** Encoded state in order; every call starts from the beginning and yields the same bytes. */
+  /** Returns the encoded state. Every call starts at the beginning and yields the same bytes. */
   chunks(): Iterator<Uint8Array>;
-  /** The image is not read any more: what it holds may be used again. Left out, the collector sees to it. */
+  /** Releases the view's memory for reuse. If omitted, garbage collection frees it. */
   release?(): void;
 }
 
-/** Builds a machine's state from an image's chunks. */
+/** Restores a state machine from snapshot chunks. */
 export interface MachineLoader {
-  /** Takes the next chunk, whose bytes are the caller's again afterwards. Throws on bytes that no machine wrote. */
+  /** Consumes the next chunk without retaining its buffer. Throws if the chunk is malformed. */
   push(chunk: Uint8Array): void;
-  /** Ends the image and replaces the machine's state. Throws if the image is incomplete. */
+  /** Replaces the machine's state with the loaded state. Throws if the snapshot is incomplete. */
   finish(): void;
 }
 
-/** What a machine makes of an entry of several changes: a result for each, by its place. */
+/** Results of a batched entry, indexed by the position of each change. */
 export interface SharedResults<Result> {
   at(place: number): Result;
 }
@@ -26,12 +29,13 @@ export interface SharedResults<Result> {
 /**
  * A replicated state machine.
  *
- * *Contract:* `apply` is called once for every committed normal entry with data, in index order; its
- * effects depend on nothing but the state and its arguments. It never throws: malformed bytes in a
- * committed entry are a broken invariant.
+ * *Contract:* `apply` is called once for each committed, non-empty normal entry, in index order.
+ * Its effects depend only on the state and its arguments (invariant: deterministic-apply). It must
+ * not throw, except that a malformed committed entry is a fatal invariant violation (invariant:
+ * apply-never-throws).
  */
 export interface StateMachine<Result = unknown> {
-  /** The result is not looked at unless it is `wanted`. */
+  /** Applies an entry. The result is ignored unless `wanted` is true. */
   apply(
     index: LogIndex,
     term: Term,
@@ -39,8 +43,8 @@ export interface StateMachine<Result = unknown> {
     wanted: boolean,
   ): Result | SharedResults<Result>;
   image(): MachineImage;
-  /** `sizeBytes` is about what the image takes. */
+  /** Starts loading a snapshot of approximately `sizeBytes`. */
   beginLoad(sizeBytes: number): MachineLoader;
-  /** Equal at equal applied index on every replica. */
+  /** Returns a hash that is equal on all replicas with the same applied index. */
   stateHash(): string;
 }

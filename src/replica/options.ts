@@ -1,4 +1,4 @@
-// What a replica's owner gives it.
+// Dependencies and settings that the node provides to a `Replica`.
 
 import type { LogIndex, PartitionId, ReplicaId } from "../base/ids.ts";
 import type { Clock, Log, Random } from "../platform/ports.ts";
@@ -9,7 +9,10 @@ import type { ProposalRounds } from "./proposal_rounds.ts";
 import type { ReadRounds } from "./read_rounds.ts";
 import type { WindowLimits } from "./window_storage.ts";
 
-/** Why a replica ends: its node stops, or the replica was moved. After a move, other nodes know the leader. */
+/**
+ * Reason for stopping a replica. `stopping` means that the node is shutting down. `not-leader`
+ * means that the replica was moved, so requests can be retried on another node.
+ */
 export type EndReason = "stopping" | "not-leader";
 
 export interface ReplicaOptions<Result> {
@@ -22,34 +25,37 @@ export interface ReplicaOptions<Result> {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Log;
-  /** Asks the owner to call `turn()` soon; calls may repeat. */
+  /** Requests a call to `turn()` soon. Repeated requests are allowed. */
   readonly wake: () => void;
-  /** The same, within the turn under way if there is one. */
+  /** Like `wake`, but joins the scheduler's current turn if one is running. */
   readonly join: () => void;
-  /** Calls back once what the turn under way has appended and sent is flushed. */
+  /** Runs `work` after the current turn's appends and messages have been flushed. */
   readonly afterFlush: (work: () => void) => void;
-  /** This and the next two are shared by all groups of the node. */
+  /** Node-wide proposal batcher. `readRounds` and `notices` are also shared by all groups. */
   readonly proposalRounds: ProposalRounds;
   readonly readRounds: ReadRounds;
   readonly notices: NoticeBoard;
-  /** Log bytes since the last snapshot after which the next one is taken. */
+  /** Amount of log written since the last snapshot that triggers a new snapshot. */
   readonly snapshotLogBytes: number;
-  /** Memory that applied entries may take for followers that are late. */
+  /** Returns the memory limits for applied entries that are cached for lagging followers. */
   readonly windowLimits: () => WindowLimits;
-  /** The map epoch that a membership change carries, if it carries one. */
+  /** Decodes the map epoch from a membership change's context, if it has one. */
   readonly epochOf: (context: Uint8Array) => LogIndex | undefined;
-  /** Ends the process: the state can't be loaded. */
+  /** Terminates the process when a snapshot cannot be loaded. */
   readonly onFatal: (reason: string, cause: unknown) => never;
   /**
-   * The newest snapshot file is damaged though log and hard state are whole: the machine is empty,
-   * the replica votes and acknowledges, but neither campaigns nor serves (RULES 4).
+   * Whether the latest snapshot file is damaged while the log and hard state are intact. The
+   * replica then starts with an empty state machine. It votes and acknowledges appends, but does
+   * not campaign or serve requests until it gets a new snapshot (invariant:
+   * damaged-replica-never-votes).
    */
   readonly awaitingSnapshot: boolean;
   /**
-   * Whether the group may sleep as far as the node knows: links to all its members work both ways, and the
-   * map wants no change of it. The owner must call `doubt` when that ends.
+   * Returns true if the node allows the group to quiesce: all members are connected in both
+   * directions and the map requires no change. The node must call `doubt` when that stops being
+   * true.
    */
   readonly maySleep: () => boolean;
-  /** A factor for how long the group is without a leader before it elects one; by default 1. */
+  /** Election timeout multiplier. Defaults to 1. */
   readonly patience?: number;
 }

@@ -1,11 +1,13 @@
-// Partition time of one group's leader (RULES 18). It continues the state's time. At the election it steps
-// forward once, to no more than the lowest wall clock of the quorum that elected the leader; then it follows
-// the monotonic clock alone. One wrong wall clock can neither rush nor freeze it.
+// Leader's clock for partition time (invariant: partition-time).
+//
+// On election, the clock starts at the later of the state machine's time and the lowest wall clock
+// in the electing quorum. It then follows only the monotonic clock. A single wrong wall clock can
+// therefore neither advance nor freeze partition time.
 
 import { assert } from "../base/assert.ts";
 import type { Clock } from "../platform/ports.ts";
 
-/** Gives the time that a leader writes into its entries. */
+/** Source of the timestamps that a leader writes into its entries. */
 export class PartitionClock {
   readonly #clock: Clock;
   #baseMs = 0;
@@ -16,8 +18,8 @@ export class PartitionClock {
   }
 
   /**
-   * Begins a leadership. `quorumWallMs` are the wall clocks, own one included, of exactly the voters
-   * whose votes made the quorum.
+   * Starts the clock for a new leader. `quorumWallMs` contains the wall clocks of exactly the
+   * voters in the electing quorum, including this replica.
    */
   elected(stateTimeMs: number, quorumWallMs: readonly number[]): void {
     assert(quorumWallMs.length > 0, "a leader was elected by a quorum");
@@ -26,13 +28,15 @@ export class PartitionClock {
     this.#sinceMs = this.#clock.monotonicMs();
   }
 
-  /** Partition time now, in whole milliseconds; never before `stateTimeMs`. */
+  /**
+   * Returns the current partition time in integer milliseconds, which is at least `stateTimeMs`.
+   */
   nowMs(stateTimeMs: number): number {
     const monotonicMs = this.#clock.monotonicMs();
     const ownMs = Math.floor(this.#baseMs + monotonicMs - this.#sinceMs);
     if (ownMs >= stateTimeMs) return ownMs;
-    // Entries of an earlier leader, applied since the election, were ahead. Time goes on from theirs; it
-    // does not stand still until ours has caught up.
+    // An earlier leader's entries, applied after the election, were ahead of this clock. Continue
+    // from their time instead of stalling until this clock catches up.
     this.#baseMs = stateTimeMs;
     this.#sinceMs = monotonicMs;
     return stateTimeMs;

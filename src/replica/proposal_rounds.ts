@@ -1,17 +1,19 @@
-// Rounds in which all groups of a node propose: what their gates let through in one turn shares a write, a
-// sync and a message to each peer. Without them, groups with a few clients each would take turns, and
-// each turn would cost as much as a full round. Owns the counts over all groups and the node's one
-// wait; it must never hold a proposal for longer than the rest of a sync and the bounds of batch_fill.ts.
+// Cross-group proposal batching: all groups on a node propose in the same scheduler turn, so they
+// share one WAL write, one sync and one message per peer.
+//
+// Without it, groups with a few clients each would propose at different times, and each would pay
+// the full cost. A proposal is delayed by at most the rest of one sync plus the linger limits in
+// `batch_fill.ts`.
 
 import type { Clock, TimerHandle } from "../platform/ports.ts";
 import { afterHold, BatchFill } from "./batch_fill.ts";
 import type { GroupLog } from "./log_port.ts";
 
-/** A group in the rounds of its node. */
+/** A group that takes part in node-wide batching. */
 export interface RoundMember {
   /**
-   * Asks it to come to `opens` again, if it has anything queued: in the turn under way, if there is one, so that it
-   * takes part in what that turn sends.
+   * Schedules the group to retry, within the current turn if one is running, so that its messages
+   * are flushed with that turn.
    */
   join(): void;
 }
@@ -19,7 +21,7 @@ export interface RoundMember {
 interface Entry {
   queued: number;
   waiting: number;
-  /** The round that is open has room for what it has. */
+  /** Whether the group has been admitted to the open round. */
   admitted: boolean;
 }
 
@@ -30,22 +32,25 @@ export class ProposalRounds {
   #queued = 0;
   #waiting = 0;
   #awaitsSync = false;
-  /** A sync was waited for already: the next one must not be. */
+  /** Whether this round has already waited for a sync. It must not wait for another. */
   #sawSync = false;
   #holdTimer: TimerHandle | undefined;
-  /** What was queued when a group last asked. */
+  /** Total queue length at the last batching decision. */
   #held = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Whether a group has proposals that are not in the log yet. */
+  /** Whether any group has proposals that are not yet in the log. */
   get hasQueued(): boolean {
     return this.#queued > 0;
   }
 
-  /** How many proposals `member` has now: not in the log yet, and in it, not applied. Call it whenever that changes. */
+  /**
+   * Updates a group's counts of queued proposals and of appended but unapplied proposals. Call this
+   * whenever they change.
+   */
   note(member: RoundMember, queued: number, waiting: number): void {
     let entry = this.#entries.get(member);
     if (entry === undefined) {
@@ -61,19 +66,20 @@ export class ProposalRounds {
       entry.admitted = false;
       if (waiting === 0) this.#entries.delete(member);
     }
-    // All has committed: what is held now waits for the clients that were answered, and for no longer than they need.
+    // All earlier proposals have committed, so re-evaluate the linger with the shorter post-commit
+    // limit.
     if (hadWaiting && this.#waiting === 0 && this.#holdTimer !== undefined) this.#rouse();
   }
 
-  /** `member` ends. */
+  /** Removes a stopped group. */
   leave(member: RoundMember): void {
     this.note(member, 0, 0);
     if (this.#entries.size === 0) this.#stopWaiting();
   }
 
   /**
-   * Whether what `member` has queued, one proposal at least, should go now; else `join` is called when it is
-   * time to ask again. `log` is the node's.
+   * Returns true if `member` should propose its non-empty queue now. Otherwise `join` is called
+   * when it should try again. `log` is the node's shared WAL.
    */
   opens(member: RoundMember, log: Pick<GroupLog, "isSyncing" | "afterSync">): boolean {
     const entry = this.#entries.get(member);
@@ -82,13 +88,13 @@ export class ProposalRounds {
       entry.admitted = false;
       return true;
     }
-    // What enters the log during a sync is synced with the next batch anyway: there is time for others to join. If none
-    // are missing, the followers' disks need not wait for this one.
+    // Entries appended during a sync wait for the next sync anyway, so use that time to gather
+    // more. If the batch is already full, propose now so that the followers can start writing.
     if (log.isSyncing && !this.#sawSync && !this.#fill.isWhole(this.#queued, this.#waiting)) {
       this.#awaitSync(log);
       return false;
     }
-    // Another group has asked, and nothing has come since.
+    // A linger is already running and no new proposals have arrived.
     if (this.#holdTimer !== undefined && this.#queued === this.#held) return false;
     this.#held = this.#queued;
     const nowMs = this.#clock.monotonicMs();
@@ -98,7 +104,7 @@ export class ProposalRounds {
     return holdMs === 0;
   }
 
-  /** Begins a round with `first`; all groups that have something queued take part. */
+  /** Opens a round for `first` and admits every other group with queued proposals. */
   #open(first: Entry): void {
     this.#stopWaiting();
     this.#sawSync = false;
@@ -119,7 +125,7 @@ export class ProposalRounds {
     });
   }
 
-  /** Has every group that has something queued ask again. */
+  /** Cancels the linger and schedules every group with queued proposals to retry. */
   #rouse(): void {
     this.#stopWaiting();
     for (const [member, { queued }] of this.#entries) if (queued > 0) member.join();

@@ -1,6 +1,14 @@
-// Proposals of one group: gathered until the owner's turn ends, then waiting by (term, index) for the
-// outcome. Those that may share an entry do. Owns the line between "definitely not applied" and "unknown"
-// (RULES 13); it must never report `none` for an entry that may still commit.
+// Tracks one group's proposals from the queue until their outcome is known.
+//
+// 1. Proposals wait in a bounded queue and are then packed into entries and appended as a batch.
+// 2. Each appended entry has a waiter, identified by its term and index.
+// 3. When that index is applied, the waiter succeeds if the term matches. Otherwise another entry
+//    committed there, and the proposal was definitely not applied.
+//
+// The outcome is `none` only if the proposal never entered the log or was superseded as in step 3.
+// Log truncation alone proves nothing, because another replica may still commit the entry. A
+// deadline, snapshot or shutdown after the append gives `unknown` (invariant:
+// 503-means-not-applied).
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex, Term } from "../base/ids.ts";
@@ -14,28 +22,31 @@ import {
 } from "./entries.ts";
 import type { SharedResults } from "./machine.ts";
 
-/** How a proposal ended. */
+/** Final outcome of a proposal. */
 export type ProposalOutcome<Result> =
   | { readonly kind: "applied"; readonly result: Result; readonly index: LogIndex }
   | ProposalFailure;
 
 export type ProposalFailure =
-  /** It never entered a log, or another entry has committed in its place: never applied. */
+  /** Definitely not applied: it never entered a log, or another entry committed at its index. */
   | { readonly kind: "none"; readonly reason: ProposalRefusal }
-  /** It entered the log and its fate is not known here. */
+  /** Possibly applied: it entered the log, but this replica does not know the result. */
   | { readonly kind: "unknown"; readonly reason: string };
 
 export type ProposalRefusal = "not-leader" | "overloaded" | "timeout" | "superseded" | "stopping";
 
 /**
- * Takes the outcomes of what is proposed.
+ * Receiver for the outcomes of a proposal's changes.
  *
- * *Contract:* `applied` or `failed` is called exactly once for each change. Those that came into different entries get
- * separate calls.
+ * *Contract:* each change is reported exactly once, through `applied` or `failed`. Changes in
+ * different entries are reported in separate calls.
  */
 interface Outcomes<Result> {
   readonly deadlineMs: number;
-  /** The `count` changes from `first` on were applied; their results stand in `results` from `place` on. */
+  /**
+   * Reports that `count` changes starting at `first` were applied. Their results start at position
+   * `place` in `results`.
+   */
   applied(
     first: number,
     count: number,
@@ -43,27 +54,32 @@ interface Outcomes<Result> {
     place: number,
     index: LogIndex,
   ): void;
-  /** The `count` changes from `first` on were not applied, or may have been. */
+  /** Reports that `count` changes starting at `first` failed or have an unknown outcome. */
   failed(first: number, count: number, failure: ProposalFailure): void;
 }
 
-/** Changes that came together, and what takes their outcomes. */
+/** Changes from one request, together with the receiver for their outcomes. */
 export interface Changes<Result> extends ProposedChanges, Outcomes<Result> {}
 
 type Proposal<Result> = Changes<Result> | Commands<Result>;
 
 type Settle<Result> = (outcome: ProposalOutcome<Result>) => void;
 
-/** Deadlines are looked at now and then only: commands whose deadlines are as close as this share one. */
+/**
+ * Maximum spread of deadlines that are merged into one. Deadlines are checked only once per tick.
+ */
 const DEADLINES_APART_MS = 10;
 
-/** Commands of many requests that were queued one after the other: one object and one wait in place of one for each. */
+/**
+ * Consecutively queued commands from separate requests. Merging them avoids allocating and tracking
+ * one proposal per request.
+ */
 class Commands<Result> implements ProposedCommands, Outcomes<Result> {
   readonly envelopes: Uint8Array[] = [];
   readonly shares: boolean;
   readonly #settles: Settle<Result>[] = [];
   readonly #earliestMs: number;
-  /** The latest of theirs. */
+  /** Latest deadline of the commands. */
   deadlineMs: number;
 
   constructor(shares: boolean, deadlineMs: number) {
@@ -76,7 +92,7 @@ class Commands<Result> implements ProposedCommands, Outcomes<Result> {
     return this.envelopes.length;
   }
 
-  /** Whether a further command may end with these. */
+  /** Returns true if a command with these settings can be merged. */
   admits(shares: boolean, deadlineMs: number): boolean {
     const apartMs = deadlineMs - this.#earliestMs;
     return shares === this.shares && apartMs >= 0 && apartMs <= DEADLINES_APART_MS;
@@ -105,7 +121,7 @@ class Commands<Result> implements ProposedCommands, Outcomes<Result> {
   }
 }
 
-/** Requests that wait for a part: changes that came together are of one. */
+/** Returns the number of requests in a part. A multi-change proposal counts as one request. */
 function requestsOf({ proposal, count }: Part<Proposed>): number {
   return proposal.envelopes === undefined ? 1 : count;
 }
@@ -115,11 +131,11 @@ class Waiter<Result> {
   readonly term: Term;
   readonly #isShared: boolean;
   readonly #parts: readonly Part<Proposal<Result>>[];
-  /** By part: whether its proposal knows the outcome. Undefined while none does. */
+  /** Whether each part has already been given an outcome. Undefined until a part expires. */
   #told: boolean[] | undefined;
-  /** How many requests still wait. */
+  /** Number of requests that are still waiting. */
   left = 0;
-  /** The earliest of theirs. */
+  /** Earliest deadline of the waiting parts. */
   deadlineMs = Infinity;
 
   constructor(term: Term, { isShared, parts }: ProposedEntry<Proposal<Result>>) {
@@ -157,7 +173,7 @@ class Waiter<Result> {
     }
   }
 
-  /** Fails the parts whose deadline has passed as unknown; returns how many. */
+  /** Fails expired parts with an unknown outcome. Returns the number of requests that expired. */
   expire(nowMs: number): number {
     if (this.deadlineMs > nowMs) return 0;
     const before = this.left;
@@ -187,7 +203,7 @@ interface Displaced<Result> {
   readonly waiter: Waiter<Result>;
 }
 
-/** Refuses a proposal that is in no log. */
+/** Rejects a proposal that never entered the log. */
 export function refuse(
   proposal: Pick<Proposal<never>, "count" | "failed">,
   reason: ProposalRefusal,
@@ -195,19 +211,21 @@ export function refuse(
   proposal.failed(0, proposal.count, { kind: "none", reason });
 }
 
-/** The queue before the log, and the proposals that wait in it. */
+/** Proposal queue and waiters of one group. */
 export class Proposals<Result> {
   #queue: Proposal<Result>[] = [];
   #queuedBytes = 0;
   #queuedRequests = 0;
-  /** The last in the queue, if it may take further commands. */
+  /** Last queue element, if more commands can be merged into it. */
   #commands: Commands<Result> | undefined;
-  /** Keyed by index. *Invariant:* at most one waiter an index: a waiter of an older term is settled or
-   * moved to `#displaced` when a newer leader's term of this replica takes the index again. */
+  /**
+   * Waiters by log index. If this replica proposes at the same index in a later term, the earlier
+   * waiter moves to `#displaced`.
+   */
   readonly #waiting = new Map<LogIndex, Waiter<Result>>();
-  /** Waiters whose index was proposed again by this replica in a later term, before either committed. */
+  /** Waiters whose index this replica reused in a later term before either entry committed. */
   #displaced: Displaced<Result>[] = [];
-  /** Requests that wait for what is in the log, in all entries. */
+  /** Number of requests waiting for appended entries. */
   #waitingCount = 0;
   readonly #queueBytesMax: number;
 
@@ -215,17 +233,22 @@ export class Proposals<Result> {
     this.#queueBytesMax = queueBytesMax;
   }
 
-  /** Requests whose changes are not in a log yet. */
+  /** Number of requests that are not yet in the log. */
   get queued(): number {
     return this.#queuedRequests;
   }
 
-  /** Requests whose changes are in a log, their outcome open; one that stands in several entries counts for each. */
+  /**
+   * Number of undecided requests in the log. A request that spans entries counts once per entry.
+   */
   get waiting(): number {
     return this.#waitingCount;
   }
 
-  /** Queues a command; refuses it (`overloaded`) when the queue is full. `shares`: it may go into an entry with others. */
+  /**
+   * Queues a command, or rejects it as `overloaded` if the queue is full. `shares` allows it to be
+   * batched into an entry with other commands.
+   */
   addCommand(
     envelope: Uint8Array,
     deadlineMs: number,
@@ -239,14 +262,17 @@ export class Proposals<Result> {
     this.#commands.add(envelope, deadlineMs, settle);
   }
 
-  /** Queues changes that came together; refuses them (`overloaded`) when the queue is full. */
+  /** Queues a multi-change proposal, or rejects it as `overloaded` if the queue is full. */
   add(proposal: Changes<Result>): void {
     if (!this.#takes(proposal.data.length)) return refuse(proposal, "overloaded");
     this.#queue.push(proposal);
     this.#commands = undefined;
   }
 
-  /** Whether there is room for one more request. */
+  /**
+   * Reserves queue space for one request. Returns false if it does not fit. An empty queue accepts
+   * any size.
+   */
   #takes(sizeBytes: number): boolean {
     if (this.#queuedBytes + sizeBytes > this.#queueBytesMax && this.#queue.length > 0) return false;
     this.#queuedBytes += sizeBytes;
@@ -255,8 +281,8 @@ export class Proposals<Result> {
   }
 
   /**
-   * Takes the whole queue, to be proposed as one batch. Only now are changes joined: until then each proposal can be
-   * withdrawn by itself at its deadline.
+   * Empties the queue and returns its entries. Packing happens only now, so that queued proposals
+   * can still expire individually (invariant: batch-at-dequeue).
    */
   take(): readonly ProposedEntry<Proposal<Result>>[] {
     const queue = this.#queue;
@@ -267,7 +293,7 @@ export class Proposals<Result> {
     return entriesOf(queue);
   }
 
-  /** The batch entered the log at `firstIndex` in `term`, in order, one index each. */
+  /** Registers waiters for a batch that was appended in `term`, starting at `firstIndex`. */
   appended(
     batch: readonly ProposedEntry<Proposal<Result>>[],
     term: Term,
@@ -286,7 +312,7 @@ export class Proposals<Result> {
     }
   }
 
-  /** The batch never entered the log. */
+  /** Rejects a batch that never entered the log. */
   refuse(batch: readonly ProposedEntry<Proposal<Result>>[], reason: ProposalRefusal): void {
     for (const { parts } of batch) {
       for (const { proposal, first, count } of parts) {
@@ -295,7 +321,10 @@ export class Proposals<Result> {
     }
   }
 
-  /** Whether anyone waits for the entry; lets apply skip the work of making results. */
+  /**
+   * Returns true if a proposal may be waiting for this entry. If not, apply can skip building
+   * results.
+   */
   awaits(index: LogIndex): boolean {
     return this.#waiting.has(index) || this.#displaced.length > 0;
   }
@@ -323,7 +352,10 @@ export class Proposals<Result> {
     else waiter.fail({ kind: "none", reason: "superseded" });
   }
 
-  /** A snapshot covers everything up to `index`: the outcome of those entries is not known here. */
+  /**
+   * Fails all waiters up to `index` with an unknown outcome, because a snapshot replaced their
+   * entries.
+   */
   coveredBySnapshot(index: LogIndex): void {
     this.#giveUp(
       (at) => at <= index,
@@ -346,11 +378,13 @@ export class Proposals<Result> {
     }
   }
 
-  /** Gives up on what is past its deadline: queued ones were not applied, waiting ones are unknown. */
+  /**
+   * Fails expired proposals: queued proposals as not applied, and appended proposals as unknown.
+   */
   expire(nowMs: number): void {
     if (this.#queue.some((proposal) => proposal.deadlineMs <= nowMs)) {
       const late = this.#queue.filter((proposal) => proposal.deadlineMs <= nowMs);
-      // Taken out of the queue before `failed` is called.
+      // Remove them from the queue before calling `failed`.
       this.#queue = this.#queue.filter((proposal) => proposal.deadlineMs > nowMs);
       this.#commands = undefined;
       for (const proposal of late) {
@@ -368,7 +402,7 @@ export class Proposals<Result> {
     this.#displaced = this.#displaced.filter(({ waiter }) => waiter.left > 0);
   }
 
-  /** Ends everything: queued ones were not applied, for the reason given; waiting ones are unknown. */
+  /** Fails all proposals: queued proposals as not applied, and appended proposals as unknown. */
   stop(refusal: ProposalRefusal): void {
     this.refuse(this.take(), refusal);
     this.#giveUp(() => true, "the replica ended before the entry committed");

@@ -1,29 +1,38 @@
-// Decides when the groups of a node ask their followers whether they still lead, for the reads that wait.
-// Groups that ask in one turn share a message to each peer and one back. So they ask together, and reads that
-// come meanwhile wait for the next round. Counts the rounds in flight on the whole node; a group that gets no
-// answer must not keep the others waiting for longer than PATIENCE_MS.
+// Cross-group ReadIndex batching: groups on a node start their rounds in the same scheduler turn,
+// so they share one message to each peer and one response.
+//
+// Reads that arrive later wait for the next round. The number of rounds in flight is limited per
+// node, but an unresponsive group delays the others by at most `PATIENCE_MS`.
 
 import type { Clock, TimerHandle } from "../platform/ports.ts";
 import { afterHold } from "./batch_fill.ts";
 import type { RoundMember } from "./proposal_rounds.ts";
 
-/** Joint rounds in flight at once. One more hides a round trip; many would be messages for every read. */
+/**
+ * Maximum number of node-wide rounds in flight. A few hide the round-trip time, but many would
+ * defeat batching.
+ */
 const IN_FLIGHT_MAX = 3;
-/** After this long, an unanswered joint round no longer counts: one of its groups has no followers, or far ones. */
+/**
+ * Age at which a round stops counting toward the limit, because one of its groups has unreachable
+ * or distant followers.
+ */
 const PATIENCE_MS = 10;
 
-/** What the groups asked in one turn. */
+/** The ReadIndex rounds that groups started in one turn. */
 interface JointRound {
   readonly startedMs: number;
-  /** Groups whose round is not answered. */
+  /** Number of groups whose round has not completed. */
   pending: number;
 }
 
 export class ReadRounds {
   readonly #clock: Clock;
-  /** Groups that want a round, and the joint round that has room for them, if there is one. */
+  /**
+   * Groups that need a round, each with the node-wide round that it was invited to join, if any.
+   */
   readonly #wanting = new Map<RoundMember, JointRound | undefined>();
-  /** Oldest first. */
+  /** Rounds in flight, oldest first. */
   #inFlight: JointRound[] = [];
   #timer: TimerHandle | undefined;
   #timerMs = 0;
@@ -32,14 +41,15 @@ export class ReadRounds {
     this.#clock = clock;
   }
 
-  /** `member` has reads that are in no round. */
+  /** Registers a group that has queued reads. */
   want(member: RoundMember): void {
     if (!this.#wanting.has(member)) this.#wanting.set(member, undefined);
   }
 
   /**
-   * Begins a round of `member`, which would rather wait for `holdMs`, and returns what to call once it is over, however
-   * it ends; undefined if it has to wait: then `join` is called when it is time to ask again.
+   * Tries to start a round for `member`, which prefers to linger for `holdMs`. Returns a function
+   * that must be called when the round ends for any reason. Returns undefined if the group must
+   * wait, and calls `join` when it should try again.
    */
   begin(member: RoundMember, holdMs = 0): (() => void) | undefined {
     const invited = this.#wanting.get(member);
@@ -70,7 +80,7 @@ export class ReadRounds {
     return over;
   }
 
-  /** `member` wants no round, or none now. */
+  /** Withdraws a group's request for a round. */
   leave(member: RoundMember): void {
     this.#wanting.delete(member);
   }
@@ -80,7 +90,7 @@ export class ReadRounds {
     return () => {
       if (--joint.pending > 0) return;
       const at = this.#inFlight.indexOf(joint);
-      if (at < 0) return; // it has not counted for a while
+      if (at < 0) return; // the round already timed out
       this.#inFlight.splice(at, 1);
       this.#rouse();
     };
@@ -97,7 +107,7 @@ export class ReadRounds {
     });
   }
 
-  /** Tells every waiting group to ask again. The first one that begins a round takes the others along. */
+  /** Schedules every waiting group to retry. The first to start a round invites the others. */
   #rouse(): void {
     for (const member of this.#wanting.keys()) member.join();
     if (this.#wanting.size > 0 || this.#timer === undefined) return;

@@ -1,11 +1,17 @@
-// Linearizable reads of one group by ReadIndex (Raft dissertation §6.4), batched: every read that came
-// before a round began is served by it. As with proposals, a batch waits for the clients of the previous one.
-// A read must never be attached to a round that began before the read arrived.
+// Batched ReadIndex for one group (Raft dissertation §6.4).
+//
+// Reads wait in a queue, then for a round to confirm leadership, and then for the state machine to
+// apply the read index. Like proposals, a batch lingers for the clients of the previous batch.
+//
+// *Invariant:* a read is served only by a round that started after the read arrived.
 
 import type { LogIndex } from "../base/ids.ts";
 import { BatchFill } from "./batch_fill.ts";
 
-/** How a read ended: may be served now, from a state at or past the read index; or refused. */
+/**
+ * Outcome of a read. `ready` means that the state machine has reached the read index and the read
+ * may be served now. All other values are rejections.
+ */
 export type ReadOutcome = "ready" | "not-leader" | "timeout" | "overloaded" | "stopping";
 
 interface QueuedRead {
@@ -17,7 +23,7 @@ interface Round {
   readonly context: number;
   readonly startedMs: number;
   readonly reads: QueuedRead[];
-  /** Called once, when the round is no longer waited for. */
+  /** Callback invoked once, when the round completes or is abandoned. */
   readonly over: () => void;
 }
 
@@ -27,18 +33,21 @@ interface Confirmed {
   readonly reads: QueuedRead[];
 }
 
-/** After this long without an answer another round begins: the messages may be lost, or only slow. */
+/** Time without a response after which another round starts, in case messages were lost. */
 const ROUND_RETRY_MS = 100;
 
-/** Rounds in flight at once. One more hides a round trip; many would be a message per read. */
+/**
+ * Maximum number of rounds in flight. A few hide the round-trip time, but many would defeat
+ * batching.
+ */
 const ROUNDS_MAX = 3;
-/** The same, with rounds that began because another got no answer: enough for a round trip of over a second. */
+/** Maximum number of rounds including retries. It allows for a round trip of over one second. */
 const ROUNDS_KEPT_MAX = 16;
 
 /** The queue of reads, the rounds in flight, and confirmed reads waiting for apply. */
 export class Reads {
   #queue: QueuedRead[] = [];
-  /** Oldest first. */
+  /** Rounds in flight, oldest first. */
   #rounds: Round[] = [];
   #confirmed: Confirmed[] = [];
   #nextContext = 1;
@@ -49,21 +58,22 @@ export class Reads {
     this.#queueMax = queueMax;
   }
 
-  /** Reads not settled yet. */
+  /** Number of reads without an outcome. */
   get pending(): number {
     const inRounds = this.#rounds.reduce((sum, round) => sum + round.reads.length, 0);
     return this.#confirmed.reduce((sum, { reads }) => sum + reads.length, this.#queue.length) +
       inRounds;
   }
 
-  /** Queues a read. `settle` runs once, synchronously with the state it may read. */
+  /** Queues a read. `settle` is called once. On `ready`, it may read the state synchronously. */
   enqueue(deadlineMs: number, settle: (outcome: ReadOutcome) => void): void {
     if (this.#queue.length >= this.#queueMax) settle("overloaded");
     else this.#queue.push({ deadlineMs, settle });
   }
 
   /**
-   * In how many ms a round is due, if nothing happens before; 0: now; undefined: none is. Ask at the end of a turn.
+   * Returns the delay until a round is due: 0 for now, or undefined if none is needed or allowed.
+   * Call this at the end of a turn.
    */
   dueInMs(nowMs: number): number | undefined {
     if (this.#isLate(nowMs)) return 0;
@@ -73,19 +83,23 @@ export class Reads {
   }
 
   /**
-   * The answer to a round settles all earlier rounds, too. Unanswered rounds are not given up: if the way to the
-   * quorum is long, their answers may come first.
+   * Returns true if the newest round needs a retry. Earlier rounds stay pending, because on a slow
+   * link their responses may still arrive first. A response also confirms all earlier rounds.
    */
   #isLate(nowMs: number): boolean {
     const newest = this.#rounds.at(-1);
     return newest !== undefined && nowMs - newest.startedMs >= ROUND_RETRY_MS;
   }
 
-  /** Begins a round that is due; returns its context. `over` is called once, when no read waits for it any more. */
+  /**
+   * Starts a round for the queued reads and returns its context. `over` is called once, when the
+   * round completes or is abandoned.
+   */
   beginRound(nowMs: number, over: () => void): number {
     if (this.#rounds.length >= ROUNDS_KEPT_MAX) {
       const [oldest, next] = this.#rounds;
-      // Reads that came before the oldest round began also came before the next one did.
+      // Merging is safe, because the oldest round's reads also arrived before the next round
+      // started.
       this.#rounds.splice(0, 2, { ...next, reads: oldest.reads.concat(next.reads) });
       oldest.over();
     }
@@ -97,8 +111,8 @@ export class Reads {
   }
 
   /**
-   * The core confirmed the round `context` at `index`, and with it every earlier round. Returns when that
-   * round began; undefined if no read waits for it any more.
+   * Records that round `context`, and thus every earlier round, was confirmed at `index`. Returns
+   * that round's start time, or undefined if it is no longer pending.
    */
   confirmed(context: number, index: LogIndex, appliedIndex: LogIndex): number | undefined {
     let beganMs: number | undefined;
@@ -112,14 +126,14 @@ export class Reads {
     return beganMs;
   }
 
-  /** The state machine has reached `appliedIndex`. */
+  /** Serves the confirmed reads whose read index is at most `appliedIndex`. */
   applied(appliedIndex: LogIndex): void {
     while (this.#confirmed.length > 0 && this.#confirmed[0].index <= appliedIndex) {
       settleAll(this.#confirmed.shift()!.reads, "ready");
     }
   }
 
-  /** Leadership is gone: confirmed reads stay valid, the others are refused. */
+  /** Rejects all unconfirmed reads after a loss of leadership. Confirmed reads remain valid. */
   lostLeadership(): void {
     const rounds = this.#rounds;
     const refused = rounds.flatMap(({ reads }) => reads).concat(this.#queue);
@@ -129,7 +143,7 @@ export class Reads {
     settleAll(refused, "not-leader");
   }
 
-  /** Gives up reads that are past their deadline. */
+  /** Fails the reads whose deadline has passed. */
   expire(nowMs: number): void {
     this.#queue = expireReads(this.#queue, nowMs);
     for (let i = 0; i < this.#rounds.length; i++) {
@@ -143,7 +157,7 @@ export class Reads {
     }
   }
 
-  /** Ends everything: none of what waits may be served. */
+  /** Rejects all pending reads, including confirmed reads. */
   stop(outcome: ReadOutcome): void {
     this.lostLeadership();
     for (const { reads } of this.#confirmed) settleAll(reads, outcome);

@@ -1,6 +1,15 @@
-// Drives one Raft group's replica: turns the core's effects into log appends, messages and applies. Owns the order of
-// effects; it must never let a message that rests on a disk write leave before that write is durable, nor apply an
-// entry twice.
+// Raft `Ready` loop for one replica: connects the core to the WAL, the peer links and the state
+// machine.
+//
+// Each scheduler turn does the following:
+//
+// 1. Submit queued proposals and reads to the core.
+// 2. Process each `Ready`: add its appends to the WAL batch and send its messages.
+// 3. After the node flushes the WAL and links, apply the committed entries. An entry that a quorum
+//    has stored may be applied before it is durable locally (invariant: apply-before-local-sync).
+//
+// A message that depends on a write is sent only after that write is durable, and each entry is
+// applied exactly once.
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex, PartitionId, ReplicaId, Term } from "../base/ids.ts";
@@ -45,25 +54,25 @@ import { StateLoading } from "./state_loading.ts";
 import { type RecoveredLog, type WindowLimits, WindowStorage } from "./window_storage.ts";
 import { WorkTimes } from "./work_times.ts";
 
-/** What a replica reports to its owner. All calls are synchronous. */
+/** Synchronous callbacks through which a replica notifies the node. */
 export interface ReplicaObserver {
-  /** Leader, term or role changed. */
+  /** Called when the leader, term or role changes. */
   onLeadership(replica: Replica): void;
-  /** Another configuration took effect. */
+  /** Called when a new configuration takes effect. */
   onConfiguration(replica: Replica): void;
-  /** It fell asleep, or woke up: `replica.asleep` tells. */
+  /** Called when the replica quiesces or wakes. See `replica.asleep`. */
   onQuiescence(replica: Replica): void;
-  /** Applied what was committed in one step; `durationMs` is the time it took. */
+  /** Called with the time taken to apply a batch of committed entries. */
   onApplied?(durationMs: number): void;
-  /** A round of ReadIndex was confirmed by its quorum after `durationMs`. */
+  /** Called with the time taken for a quorum to confirm a ReadIndex round. */
   onReadIndex?(durationMs: number): void;
 }
 
 type Options<Result> = ReplicaOptions<Result> & { readonly observer: ReplicaObserver };
 
-/** After a link to the leader broke: longest random wait before campaigning. */
+/** Maximum random delay before campaigning after the link to the leader fails. */
 const LINK_LOSS_CAMPAIGN_MS_MAX = 120;
-/** Longest stretch of one group's work before the others get their turn. */
+/** Time after which a group yields to other groups. */
 const TURN_MS_MAX = 4;
 
 export class Replica<Result = unknown> {
@@ -78,12 +87,12 @@ export class Replica<Result = unknown> {
   readonly #reads: Reads;
   readonly #rounds: GroupRounds<Result | undefined>;
   readonly #sleep: GroupSleep;
-  /** The voters that elected this leader. */
+  /** Wall clocks of the voters that elected this replica. */
   readonly electors: Electors;
   #configuration: AppliedConfiguration;
   readonly #confirmation = new Confirmation();
   readonly #notices: CommitNotices;
-  /** Term and vote as last handed to the log. */
+  /** Term and vote most recently submitted to the WAL. */
   #durable: HardState;
   #appliedIndex: LogIndex;
   #appliedTerm: Term;
@@ -92,18 +101,21 @@ export class Replica<Result = unknown> {
   #term: Term;
   readonly #loading: StateLoading;
   readonly #order = new DurableOrder((responses) => this.#deliver(responses));
-  /** The newest snapshot that replaced the log in this life. */
+  /** Index of the latest snapshot that replaced the log since this process started. */
   #restoredIndex: LogIndex = 0;
   #awaitingSnapshot: boolean;
   readonly #snapshotting: Snapshotting;
-  /** Committed entries whose turn comes after the flush. */
+  /** Apply requests that are deferred until after the flush. */
   readonly #committed: Message[] = [];
-  /** It does what is due, and looks again before it ends. */
+  /** Whether a turn is running. The turn checks for new work itself, so no wakeup is needed. */
   #turning = false;
   #stopped = false;
   #endReason: EndReason = "stopping";
 
-  /** `recovered` is no option: kept, it would hold every replayed entry for as long as the replica lives. */
+  /**
+   * Creates a replica. `recovered` is separate from `options` because `options` is retained, which
+   * would keep every replayed entry in memory.
+   */
   constructor(options: Options<Result>, recovered: RecoveredLog) {
     this.#options = options;
     this.group = options.group;
@@ -129,7 +141,7 @@ export class Replica<Result = unknown> {
       options.awaitingSnapshot,
     );
     this.#storage = new WindowStorage(recovered, options.snapshots, () => {
-      // If the snapshot that is being written does not help the follower, it will ask again.
+      // If the snapshot in progress turns out to be insufficient, the core requests another.
       if (!this.#snapshotting.writing) this.#snapshotting.want();
     });
     this.#snapshotting = new Snapshotting(options, {
@@ -159,7 +171,7 @@ export class Replica<Result = unknown> {
     return this.#appliedIndex;
   }
 
-  /** Of the last applied entry. */
+  /** Term of the last applied entry. */
   get appliedTerm(): Term {
     return this.#appliedTerm;
   }
@@ -172,7 +184,7 @@ export class Replica<Result = unknown> {
     return this.#term;
   }
 
-  /** The leader, as far as this replica knows; NONE if there is none. */
+  /** Known leader, or `NONE`. */
   get leader(): ReplicaId {
     return this.#leader;
   }
@@ -181,32 +193,38 @@ export class Replica<Result = unknown> {
     return this.#role === Role.Leader;
   }
 
-  /** Whether the machine's state is whole (not being loaded, not damaged). */
+  /**
+   * Whether the state machine is usable: the replica is running and not waiting for a snapshot to
+   * load.
+   */
   get serving(): boolean {
     return !this.#loading.holds && !this.#stopped;
   }
 
-  /** Whether it takes no further input. */
+  /** Whether the replica has been stopped. */
   get ended(): boolean {
     return this.#stopped;
   }
 
-  /** Whether it has applied a configuration that it is in: before that its state may be of any age. */
+  /**
+   * Whether the applied configuration includes this replica. Until then, its state may be
+   * arbitrarily stale.
+   */
   get admitted(): boolean {
     return isMember(this.#configuration.confState, this.id);
   }
 
-  /** Proposals whose outcome is open. */
+  /** Number of proposals without an outcome. */
   get pendingProposals(): number {
     return this.#proposals.queued + this.#proposals.waiting;
   }
 
-  /** Reads that may not be served yet. */
+  /** Number of reads that cannot be served yet. */
   get pendingReads(): number {
     return this.#reads.pending;
   }
 
-  /** Whether the group sleeps: nothing is wanted of it, and it is not ticked. */
+  /** Whether the replica is quiesced. */
   get asleep(): boolean {
     return this.#core.quiescent;
   }
@@ -220,12 +238,12 @@ export class Replica<Result = unknown> {
     return this.#options.log.bytesSinceSnapshot;
   }
 
-  /** The core, for status only. */
+  /** The Raft core. Callers may only inspect it. */
   get core(): RawNode {
     return this.#core;
   }
 
-  /** Takes a message from a peer. `wallMs` is the sender's wall clock. */
+  /** Handles a message from a peer. `wallMs` is the sender's wall clock. */
   step(message: Message, wallMs: number): void {
     if (this.#stopped) return;
     assert(message.to === this.id, `message for ${message.to} came to ${this.id}`);
@@ -238,11 +256,11 @@ export class Replica<Result = unknown> {
     this.#options.wake();
   }
 
-  /** One tick of the node's shared clock. */
+  /** Advances the replica by one tick of the node's shared clock. */
   tick(): void {
     if (this.#stopped) return;
     if (this.#core.quiescent) return;
-    if (!this.serving && !this.isLeader) return; // neither campaigns until its state is whole
+    if (!this.serving && !this.isLeader) return; // do not campaign without a usable state
     this.#sleep.tick(this.isLeader);
     const nowMs = this.#options.clock.monotonicMs();
     this.#proposals.expire(nowMs);
@@ -250,7 +268,7 @@ export class Replica<Result = unknown> {
     this.#options.wake();
   }
 
-  /** Whether nothing here waits for a tick or a message. */
+  /** Returns true if nothing is waiting for a tick or a message. */
   #isRestful(): boolean {
     return this.serving && !this.#snapshotting.writing &&
       this.#proposals.queued === 0 && this.#proposals.waiting === 0 && this.#reads.pending === 0 &&
@@ -258,14 +276,15 @@ export class Replica<Result = unknown> {
   }
 
   /**
-   * The node of replica `id` may be gone, has restarted, or can't be heard: a sleeping group wakes, and
-   * if `id` led it, waits for a leader anew (RULES 12). No effect on one that is awake.
+   * Wakes a quiesced replica because the node of replica `id` is suspected, unreachable or
+   * restarted. If `id` was the leader, a voter also forgets it (invariant: safe-quiescence). Has no
+   * effect on an active replica.
    */
   doubt(id: ReplicaId): void {
     if (this.#stopped || !this.#core.quiescent) return;
-    // Waking greets the leader first: if it lives after all, its answer comes before an election.
+    // Wake first, which notifies the leader. If it is alive, it responds before an election starts.
     this.#rouse();
-    // A learner could not look for another leader: it keeps the one it knows.
+    // A learner cannot campaign, so it keeps its known leader.
     const isLearner = this.#configuration.confState.learners.includes(this.id);
     if (id === this.#leader && !isLearner) this.#core.forgetLeader();
   }
@@ -275,7 +294,10 @@ export class Replica<Result = unknown> {
     this.#options.wake();
   }
 
-  /** Proposes a command; `settle` runs exactly once. `shares`: it may go into one entry with others. */
+  /**
+   * Proposes a command and calls `settle` exactly once. `shares` allows it to be batched into an
+   * entry with other commands.
+   */
   propose(
     data: Uint8Array,
     deadlineMs: number,
@@ -288,7 +310,7 @@ export class Replica<Result = unknown> {
     this.#proposed();
   }
 
-  /** Proposes changes that came together. */
+  /** Proposes several changes from one request. */
   proposeMany(proposal: Changes<Result | undefined>): void {
     const reason = this.#refusal;
     if (reason !== undefined) return refuse(proposal, reason);
@@ -307,7 +329,7 @@ export class Replica<Result = unknown> {
     this.#options.wake();
   }
 
-  /** Waits until this leader's state may serve a linearizable read that begins now. */
+  /** Calls `settle` once this leader's state can serve a linearizable read that starts now. */
   read(deadlineMs: number, settle: (outcome: ReadOutcome) => void): void {
     if (this.#stopped) settle(this.#endReason);
     else if (!this.isLeader) settle("not-leader");
@@ -319,7 +341,7 @@ export class Replica<Result = unknown> {
     }
   }
 
-  /** Proposes a membership change; false if it can't be proposed now. */
+  /** Proposes a membership change. Returns false if it was not accepted. */
   proposeConfChange(change: AnyConfChange): boolean {
     if (this.#stopped || !this.isLeader) return false;
     const result = this.#core.proposeConfChange(change);
@@ -328,8 +350,8 @@ export class Replica<Result = unknown> {
   }
 
   /**
-   * Whether a quorum of the present configuration knows durably that it took effect (confirmation.ts). The first call
-   * proposes the entry that tells of it.
+   * Returns true once a quorum durably knows that the current configuration is committed. The first
+   * call proposes the barrier entry. See `confirmation.ts`.
    */
   confirmConfiguration(): boolean {
     if (this.#stopped || !this.isLeader) return false;
@@ -346,18 +368,18 @@ export class Replica<Result = unknown> {
     this.#options.wake();
   }
 
-  /** A follower has lost its state, though not its log: sends it the newest snapshot, or the next one. */
+  /** Sends a snapshot to a follower that has lost its state but not its log. */
   sendLatestSnapshot(to: ReplicaId): void {
     if (this.#stopped || !this.isLeader) return;
     this.#snapshotting.sendLatest(to);
   }
 
-  /** What a snapshot would have now, at most. */
+  /** Upper bound on the size of a snapshot taken now. */
   get snapshotSizeBytesMax(): number {
     return this.#snapshotting.sizeBytesMax;
   }
 
-  /** Takes a snapshot soon, though the log's length does not ask for one. */
+  /** Requests a snapshot regardless of the log size. */
   wantSnapshot(): void {
     this.#snapshotting.want();
     this.#options.wake();
@@ -369,14 +391,17 @@ export class Replica<Result = unknown> {
     this.#options.wake();
   }
 
-  /** Leads at once if it is the only voter: there is no leader that it could hear from. */
+  /** Campaigns immediately if there are no other voters. */
   campaignIfAlone(): void {
     const { voters, votersOutgoing } = this.#configuration.confState;
     const others = [...voters, ...votersOutgoing].filter((id) => id !== this.id);
     if (others.length === 0) this.campaign();
   }
 
-  /** The link to the node of replica `id` broke. */
+  /**
+   * Handles the failure of the link to replica `id`. If that was the leader, campaigns after a
+   * short random delay.
+   */
   peerLost(id: ReplicaId): void {
     if (this.#stopped) return;
     this.#rouse();
@@ -392,7 +417,7 @@ export class Replica<Result = unknown> {
     });
   }
 
-  /** Refuses what is queued and ends every wait; the replica takes no further input. */
+  /** Stops the replica and fails all pending proposals and reads. Further input is ignored. */
   stop(reason: EndReason): void {
     if (this.#stopped) return;
     this.#stopped = true;
@@ -404,7 +429,7 @@ export class Replica<Result = unknown> {
     this.#reads.stop(reason);
   }
 
-  /** Does everything that is due. Called by the owner at the end of an event-loop turn. */
+  /** Performs all pending work. The scheduler calls this at the end of an event loop iteration. */
   turn(): void {
     if (this.#stopped) return;
     this.#turning = true;
@@ -424,12 +449,15 @@ export class Replica<Result = unknown> {
     this.#rounds.noteProposals();
     this.#snapshotting.maybeTake();
     if (!this.#sleep.hasTurned()) return;
-    // Each member has the whole log when the group falls asleep.
+    // A quiesced group has no lagging followers, so the entry cache can be emptied.
     if (this.asleep) this.#trimWindow({ ...this.#options.windowLimits(), bytesMax: 0 });
     this.#options.observer.onQuiescence(this as Replica);
   }
 
-  /** The rest of a turn. Other nodes wait for what the turn wrote and sent, not for this: so that is flushed first. */
+  /**
+   * Applies committed entries. This runs after the flush, because other nodes are waiting for the
+   * turn's writes and messages but not for this.
+   */
   readonly #applyCommitted = (): void => {
     const startedMs = this.#options.clock.monotonicMs();
     this.#turning = true;
@@ -498,8 +526,8 @@ export class Replica<Result = unknown> {
     const votes = hardState !== null &&
       (hardState.term !== this.#durable.term || hardState.vote !== this.#durable.vote);
     if (snapshot === null && entries.length === 0 && !votes) {
-      // The commit index alone is a hint that the next record carries: it is not worth a sync. What
-      // waits for earlier records must still wait for them.
+      // A commit index change alone does not need a sync, because the next record carries it. The
+      // responses must still wait for earlier records.
       return this.#options.log.afterPending(deliver);
     }
     if (hardState !== null) this.#durable = hardState;
@@ -532,8 +560,8 @@ export class Replica<Result = unknown> {
     const { clock, observer } = this.#options;
     const startedMs = clock.monotonicMs();
     for (const entry of message.entries) {
-      // The core must see every configuration change, even if a loaded state was ahead of it. It must not see
-      // one that came with a snapshot which replaced the log.
+      // The core must see every configuration change, even if a loaded state is already past it.
+      // The exception is a change covered by a snapshot that replaced the log.
       if (entry.type !== EntryType.Normal && entry.index > this.#restoredIndex) {
         const change = entry.type === EntryType.ConfChange
           ? decodeConfChange(entry.data)
@@ -569,14 +597,16 @@ export class Replica<Result = unknown> {
   }
 
   #trimWindow(limits: WindowLimits): void {
-    // What the core still holds as not durable has to join the entries before it.
+    // Do not compact past the stable index, because the unstable entries must stay contiguous with
+    // storage.
     const doneIndex = Math.min(this.#appliedIndex, this.#core.stableIndex);
     this.#storage.trim(doneIndex, limits, (id) => matchOf(this.#core, id));
   }
 
   #applyConfChange(index: LogIndex, change: AnyConfChange): void {
     const confState = this.#core.applyConfChange(change, index);
-    // When Raft leaves a joint configuration by itself, its entry carries no epoch: that of the joint one stays.
+    // The entry that automatically leaves a joint configuration has no epoch, so keep the current
+    // epoch.
     const confEpoch = this.#options.epochOf(change.context) ?? this.#configuration.confEpoch;
     this.#configuration = { confState, confIndex: index, confEpoch };
     this.#options.log.recordConfiguration(index, this.#configuration);
@@ -586,8 +616,9 @@ export class Replica<Result = unknown> {
   // ------------------------------------------------------------------------------------- snapshots
 
   /**
-   * A snapshot from the leader has become the newest durable file. The core decides what it means for
-   * the log; a replica that lost only its state takes it even where its log is ahead.
+   * Handles a snapshot message from the leader once its file is durable. The core decides whether
+   * it replaces the log. A replica that lost only its state loads it even if its log is further
+   * ahead.
    */
   receiveSnapshot(message: Message, wallMs: number): void {
     if (this.#stopped) return;
@@ -602,7 +633,7 @@ export class Replica<Result = unknown> {
     this.step(message, wallMs);
   }
 
-  /** The log begins after a snapshot now: load its state, then tell the core. */
+  /** Loads a snapshot that replaced the log, and then calls `done` to notify the core. */
   #restoreFromSnapshot(file: SnapshotFile, done: () => void): void {
     this.#load(file, () => {
       this.#configuration = file.point.configuration;

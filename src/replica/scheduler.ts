@@ -1,17 +1,22 @@
-// Turns of the node's event loop. During a turn, events wake groups. At its end the awake groups do their
-// work, one after the other in the order in which they woke; then the log and the links are flushed once for
-// all of them. What no other node waits for comes after that. No group gets a second turn before every other
-// waiting group had its first, and no turn goes on for long: a hot group costs the others a place in the
-// queue, no more.
+// Cooperative round-robin scheduler for the Raft groups on a node.
+//
+// Events mark groups as runnable. Each turn then does the following:
+//
+// 1. Run the runnable groups in the order in which they were woken.
+// 2. Flush the WAL and the peer links once for all groups.
+// 3. Run deferred work that no other node is waiting for, and flush again.
+//
+// Turns are limited to about `STRETCH_MS_MAX`. Groups that did not run go first in the next turn,
+// so a busy group cannot starve the others.
 
 import { assert } from "../base/assert.ts";
 import type { PartitionId } from "../base/ids.ts";
 import type { Clock, TimerHandle } from "../platform/ports.ts";
 
-/** Longest stretch of groups' work before the log and the links are flushed and new requests are read. */
+/** Time after which a turn stops running groups, flushes and lets the node read new requests. */
 const STRETCH_MS_MAX = 8;
 
-/** Something that does its due work, a bounded part of it at a time, when its turn comes. */
+/** A task that performs a bounded amount of pending work each time that it is scheduled. */
 export interface Turning {
   turn(): void;
 }
@@ -21,21 +26,21 @@ export class Scheduler {
   readonly #flush: () => void;
   readonly #members = new Map<PartitionId, Turning>();
   #awake = new Set<PartitionId>();
-  /** Empty: takes the place of `#awake` during a turn. */
+  /** Empty set that replaces `#awake` during a turn, to avoid an allocation. */
   #spare = new Set<PartitionId>();
-  /** During a turn: the groups that have yet to work. */
+  /** Groups that have not yet run in the current turn. Undefined outside that phase. */
   #coming: Set<PartitionId> | undefined;
-  /** What is to be done after the flush. */
+  /** Work to run after the flush. */
   readonly #late = new Set<() => void>();
   #isLate = false;
-  /** The turn that is due; undefined if none is. */
+  /** Handle of the scheduled turn, if any. */
   #due: TimerHandle | undefined;
-  /** Within `gather`: whether a turn is due at its end. */
+  /** Whether `gather` is running. If so, a request for a turn only sets `#dueAtEnd`. */
   #gathering = false;
   #dueAtEnd = false;
   #stopped = false;
 
-  /** `flush` runs at the end of every turn. */
+  /** Creates a scheduler that calls `flush` in every turn. */
   constructor(clock: Clock, flush: () => void) {
     this.#clock = clock;
     this.#flush = flush;
@@ -50,24 +55,26 @@ export class Scheduler {
     this.#awake.delete(group);
   }
 
-  /** The group has work to do at the end of this turn. */
+  /** Marks the group as runnable and schedules a turn. */
   wake(group: PartitionId): void {
     this.#awake.add(group);
     this.#request();
   }
 
-  /** The group has work that should be flushed with that of the turn under way, if there is one. */
+  /**
+   * Runs the group in the current turn so that it shares the flush, or otherwise in the next turn.
+   */
   join(group: PartitionId): void {
     if (this.#coming === undefined) this.wake(group);
     else this.#coming.add(group);
   }
 
-  /** Something is to be flushed: at the end of the turn under way, or by one that is due now. */
+  /** Ensures that a flush follows, by scheduling a turn unless one is running. */
   schedule(): void {
     if (this.#coming === undefined && !this.#isLate) this.#request();
   }
 
-  /** Calls `work` once after the flush of the turn under way, or of a later one if this one has taken long. */
+  /** Runs `work` once after the current turn's flush, or in a later turn if time runs out. */
   afterFlush(work: () => void): void {
     this.#late.add(work);
   }
@@ -79,9 +86,9 @@ export class Scheduler {
   }
 
   /**
-   * Runs `work`, and right after it what it made due, without waiting for other I/O events. For events that
-   * come in batches already, as peers' messages, syncs and ticks do. This saves a round of the event loop in each
-   * hop of a write.
+   * Runs `work` and then immediately runs any turn that it requested, without waiting for other
+   * I/O. Use this for events that already arrive in batches, such as peer messages, syncs and
+   * ticks. It saves one event loop iteration on each hop of a write.
    */
   gather(work: () => void): void {
     assert(!this.#gathering, "work that is gathered never nests");
@@ -114,7 +121,7 @@ export class Scheduler {
     if (waiting.size === 0) {
       this.#spare = waiting;
     } else {
-      // Groups that were left out come before those that woke meanwhile.
+      // Groups that did not get to run go before groups that were woken during this turn.
       for (const group of this.#awake) waiting.add(group);
       this.#spare = new Set();
       this.#awake = waiting;
@@ -124,7 +131,7 @@ export class Scheduler {
     if (this.#late.size > 0) this.#finish(startedMs);
   }
 
-  /** Does what was left for after the flush, and sends what comes of it. */
+  /** Runs the deferred work and flushes its output. */
   #finish(startedMs: number): void {
     this.#isLate = true;
     for (const work of this.#late) {

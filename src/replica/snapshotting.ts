@@ -1,5 +1,6 @@
-// When a replica takes a snapshot, and which one it sends to a follower that needs one. At most one is written at a
-// time. It must never send the same file again to a follower that it did not help.
+// Snapshot policy for one replica: decides when to take a snapshot and which snapshot to send to a
+// follower. At most one snapshot is written at a time. A follower that needs a snapshot again gets
+// a newer snapshot if the state has advanced.
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex, ReplicaId, Term } from "../base/ids.ts";
@@ -9,7 +10,7 @@ import type { StateMachine } from "./machine.ts";
 import type { ReplicaOptions } from "./options.ts";
 import { metadataOf } from "./window_storage.ts";
 
-/** Pause after a snapshot that could not be written: a full disk is not helped by trying at once. */
+/** Delay after a failed snapshot write. An immediate retry would not help on a full disk. */
 const RETRY_MS = 1000;
 
 type Options = Pick<
@@ -19,20 +20,20 @@ type Options = Pick<
 
 export interface SnapshottingReplica {
   readonly machine: StateMachine<unknown>;
-  /** The place in the log up to which its state goes. */
+  /** Returns the log position of the applied state. */
   point(): SnapshotPoint;
-  /** Whether that state is whole. */
+  /** Returns true if the state machine is usable. */
   serving(): boolean;
   stopped(): boolean;
   term(): Term;
-  /** Called with the outcome of sending a snapshot that the core asked for. */
+  /** Reports the outcome of a snapshot transfer that the core requested. */
   sent(to: ReplicaId, delivered: boolean): void;
 }
 
 export class Snapshotting {
   readonly #options: Options;
   readonly #replica: SnapshottingReplica;
-  /** Index of the snapshot that a replica without its state was last sent. */
+  /** Index of the last snapshot sent to each follower that lost its state. */
   readonly #helped = new Map<ReplicaId, LogIndex>();
   #writing = false;
   #wanted = false;
@@ -42,28 +43,29 @@ export class Snapshotting {
     this.#replica = replica;
   }
 
-  /** Whether one is being written. */
+  /** Whether a snapshot is being written. */
   get writing(): boolean {
     return this.#writing;
   }
 
-  /** What the next one will have, at most: the state at the last one, and the log since. */
+  /** Upper bound on the next snapshot's size: the last snapshot plus the log since then. */
   get sizeBytesMax(): number {
     const { log, snapshots } = this.#options;
     return (snapshots.latest?.sizeBytes ?? 0) + log.bytesSinceSnapshot;
   }
 
-  /** Take one soon, though the log's length does not ask for it. */
+  /** Requests a snapshot regardless of the log size. */
   want(): void {
     this.#wanted = true;
   }
 
-  /** Begins one if one is due. */
+  /** Starts a snapshot if one is due. */
   maybeTake(): void {
     const { log, snapshots, snapshotLogBytes, logger, clock, wake } = this.#options;
     if (this.#writing || !this.#replica.serving()) return;
     const { latest } = snapshots;
-    // A snapshot writes the whole state: a large one waits for as much log, so that snapshots write no more than the log does.
+    // Wait until the log has grown by at least the last snapshot's size. This bounds write
+    // amplification: snapshots write no more than the log does.
     const dueBytes = Math.max(snapshotLogBytes, latest?.sizeBytes ?? 0);
     if (log.bytesSinceSnapshot < dueBytes && !this.#wanted) return;
     this.#wanted = false;
@@ -75,7 +77,7 @@ export class Snapshotting {
       wake();
     };
     this.#take(point).then(done, (cause) => {
-      // A replica that was removed meanwhile has lost its files, and needs no snapshot.
+      // A replica that was removed during the write has lost its files and needs no snapshot.
       if (this.#replica.stopped()) return;
       logger.log("error", "snapshot failed", { error: String(cause) });
       clock.setTimer(RETRY_MS, done);
@@ -89,7 +91,7 @@ export class Snapshotting {
     image.release?.();
   }
 
-  /** Carries out the core's order to send one. */
+  /** Sends the latest snapshot in response to a Snapshot message from the core. */
   send(message: Message): void {
     const { snapshots, links, wake } = this.#options;
     const file = snapshots.latest;
@@ -103,13 +105,14 @@ export class Snapshotting {
   }
 
   /**
-   * Helps a follower that has lost its state, though not its log: sends it the newest snapshot, or the next one.
-   * The follower's own log goes on from there, so it does not matter how far back this replica's log reaches.
+   * Sends the latest snapshot to a follower that lost its state but not its log, or requests a new
+   * snapshot first. The follower continues from its own log, so this replica's log need not reach
+   * back that far.
    */
   sendLatest(to: ReplicaId): void {
     const { id, snapshots, links, wake } = this.#options;
     const file = snapshots.latest;
-    // A follower that asks again although it has this one needs a newer one.
+    // A follower that asks again after receiving this snapshot needs a newer snapshot.
     const isOld = file !== undefined && this.#helped.get(to) === file.point.index &&
       file.point.index < this.#replica.point().index;
     if (file === undefined || isOld) {

@@ -1,6 +1,6 @@
-// Replaces the machine's state by that of a snapshot file, one file after the other, and holds the apply orders
-// that come meanwhile. Leaves most of the event loop to the node's other groups. An order must never reach the
-// machine before the state that it follows.
+// Loads snapshot files into the state machine one at a time, with pauses that leave most of the
+// event loop to other groups. Apply requests are buffered during a load, so that no entry is
+// applied before the state that precedes it.
 
 import { assert } from "../base/assert.ts";
 import type { Clock } from "../platform/ports.ts";
@@ -8,9 +8,9 @@ import type { Message } from "../raft/mod.ts";
 import type { GroupSnapshots, SnapshotFile } from "./log_port.ts";
 import type { StateMachine } from "./machine.ts";
 
-/** Longest stretch of loading before others get their turn. */
+/** Loading time after which the loader pauses. */
 const SLICE_MS = 1;
-/** After each ms of loading, this many ms are left to other work. */
+/** Pause duration as a multiple of the preceding loading time. */
 const PAUSE_RATIO = 2;
 
 export class StateLoading {
@@ -18,16 +18,15 @@ export class StateLoading {
   readonly #machine: StateMachine<unknown>;
   readonly #snapshots: GroupSnapshots;
   readonly #onFatal: (reason: string, cause: unknown) => never;
-  /** Undefined while the machine's state is whole. */
+  /** Buffered apply requests, or undefined while the state machine is usable. */
   #held: Message[] | undefined;
   #pending = 0;
   #chain: Promise<void> = Promise.resolve();
   #stopped = false;
 
   /**
-   * @param clock paces the loading
-   * @param onFatal ends the process: the state can't be loaded
-   * @param damaged the machine has no state yet: orders are held until a file is loaded
+   * Creates a loader. `onFatal` terminates the process if a load fails. If `damaged` is true, the
+   * machine has no state yet, and apply requests are buffered until a snapshot is loaded.
    */
   constructor(
     machine: StateMachine<unknown>,
@@ -43,7 +42,7 @@ export class StateLoading {
     if (damaged) this.#held = [];
   }
 
-  /** Whether apply orders have to wait. */
+  /** Whether apply requests must be buffered. */
   get holds(): boolean {
     return this.#held !== undefined;
   }
@@ -54,21 +53,21 @@ export class StateLoading {
   }
 
   /**
-   * Loads `file`, then calls `loaded` with whether it was the last one for now. If it was, `loaded` must
-   * `release` the held orders once the state may be used.
+   * Loads `file` and then calls `loaded`. If `isLast` is true, no other load is pending and the
+   * callback must call `release`.
    */
   load(file: SnapshotFile, loaded: (isLast: boolean) => void): void {
     this.#held ??= [];
     this.#pending++;
     this.#chain = this.#chain.then(async () => {
-      // A newer file that came while this one waited its turn will be loaded next.
+      // Skip this file if a newer file is already queued.
       if (this.#pending === 1 && !this.#stopped) await this.#read(file);
       this.#pending--;
       if (!this.#stopped) loaded(this.#pending === 0);
     }).catch((cause) => this.#onFatal(`cannot load snapshot ${file.point.index}`, cause));
   }
 
-  /** Holds no longer; returns the orders that waited, in their order. */
+  /** Stops buffering and returns the buffered apply requests in order. */
   release(): readonly Message[] {
     assert(this.#held !== undefined && this.#pending === 0, "the last state has been loaded");
     const released = this.#held;
@@ -76,7 +75,7 @@ export class StateLoading {
     return released;
   }
 
-  /** Ends the load under way; no callback runs any more. */
+  /** Cancels the load in progress without calling its callback. */
   stop(): void {
     this.#stopped = true;
   }

@@ -1,7 +1,8 @@
-// The recent part of one group's log in memory, as the core's Storage. Older entries live only in the
-// write-ahead log until a snapshot covers them. A follower that needs those is sent a snapshot, and the entries
-// after that snapshot stay until the follower has them. Never invents a snapshot: it names the newest durable
-// file, or none.
+// In-memory cache of a group's recent log entries, which serves as the Raft core's `Storage`.
+//
+// Evicted entries are not read back from the WAL. A follower that needs them is sent the latest
+// durable snapshot instead, and the entries after that snapshot stay cached until the follower has
+// them.
 
 import type { LogIndex, ReplicaId, Term } from "../base/ids.ts";
 import {
@@ -17,21 +18,21 @@ import { NO_BYTES } from "../base/bytes.ts";
 import { isMember } from "./configuration.ts";
 import type { GroupSnapshots, SnapshotPoint } from "./log_port.ts";
 
-/** Compaction cuts the window back to this; the difference keeps compaction rare. */
+/** Fraction of `bytesMax` that remains after an eviction. The slack makes evictions infrequent. */
 const KEPT_SHARE = 1 / 2;
 
-/** Bytes of entries in memory; see `trim`. */
+/** Size limits for the cache. See `trim`. */
 export interface WindowLimits {
-  /** For followers that are a little late. */
+  /** Normal limit, which covers slightly lagging followers. */
   readonly bytesMax: number;
-  /** While a follower that lags further is sent a snapshot. */
+  /** Higher limit that applies while a follower catches up from a snapshot. */
   readonly helpingBytesMax: number;
 }
 
-/** What recovery knows of a replica's log. */
+/** A replica's log as recovered from the WAL. */
 export interface RecoveredLog {
   readonly hardState: HardState;
-  /** The log's entries follow this snapshot. */
+  /** Snapshot that precedes `entries`. */
   readonly snapshot: SnapshotPoint;
   readonly entries: readonly Entry[];
 }
@@ -43,9 +44,9 @@ export class WindowStorage implements Storage {
   readonly #snapshots: GroupSnapshots;
   readonly #onSnapshotWanted: () => void;
   /**
-   * Followers that need a snapshot, each with the index after which it will go on: that of the snapshot it was
-   * promised. If none was promised yet, the whole window is kept for it. *Invariant:* empty unless this replica leads
-   * or has led.
+   * Followers that need a snapshot, each with the index after which entries must be retained: the
+   * index of its snapshot, or the start of the cache if no snapshot is ready. Empty unless this
+   * replica has been the leader.
    */
   readonly #helped = new Map<ReplicaId, LogIndex>();
 
@@ -88,7 +89,7 @@ export class WindowStorage implements Storage {
     const latest = this.#snapshots.latest;
     if (
       latest === undefined || latest.point.index < this.#memory.firstIndex() - 1 ||
-      // It would refuse a snapshot that it is not in.
+      // A replica ignores a snapshot whose configuration does not include it.
       !isMember(latest.point.configuration.confState, to)
     ) {
       this.#helped.set(to, this.#memory.firstIndex() - 1);
@@ -107,16 +108,20 @@ export class WindowStorage implements Storage {
     this.#memory.applySnapshot({ data: NO_BYTES, metadata });
   }
 
-  /** Keeps no entries for replica `id` any longer: it can't be reached. It will ask again. */
+  /**
+   * Stops retaining entries for an unreachable replica. The core requests a snapshot again later.
+   */
   giveUp(id: ReplicaId): void {
     this.#helped.delete(id);
   }
 
   /**
-   * Drops applied entries from memory when they are more than a slightly late follower may need. A follower that
-   * lags further gets a snapshot, and the entries after it stay longer. Otherwise the window might pass them while
-   * the snapshot is written and sent. That snapshot would be useless, and so would every later one. `matchOf`:
-   * how far a follower's log is known to match the leader's; undefined if it is no member any more.
+   * Evicts applied entries when the cache exceeds `bytesMax`.
+   *
+   * Entries needed by a follower that is receiving a snapshot are retained, up to
+   * `helpingBytesMax`. Otherwise they could be evicted during every transfer, and the follower
+   * would never catch up. `matchOf` returns a follower's match index, or undefined if it is no
+   * longer a member.
    */
   trim(
     appliedIndex: LogIndex,
@@ -126,7 +131,8 @@ export class WindowStorage implements Storage {
     const { heldBytes } = this.#memory;
     if (heldBytes <= bytesMax) return;
     const first = this.#memory.firstIndex();
-    // Entries are of similar size within a window, so a share of the bytes is a share of the indexes.
+    // Assume that entries have similar sizes, so a fraction of the bytes is that fraction of the
+    // entries.
     const share = 1 - KEPT_SHARE * bytesMax / heldBytes;
     const count = Math.floor((this.#memory.lastIndex() - first + 1) * share);
     let upTo = Math.min(appliedIndex, first + count);
@@ -140,7 +146,7 @@ export class WindowStorage implements Storage {
   }
 }
 
-/** A snapshot as the core knows it. */
+/** Converts a snapshot point to the Raft core's snapshot metadata. */
 export function metadataOf(point: SnapshotPoint): SnapshotMetadata {
   return { index: point.index, term: point.term, confState: point.configuration.confState };
 }

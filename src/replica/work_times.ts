@@ -1,21 +1,22 @@
-// Notes when the newest batches of a leader took each step, and the newest rounds of ReadIndex. This shows later
-// where the time of a slow request went. Costs a few stores a batch; knows nothing of single requests.
+// Ring buffers of stage timings for a leader's recent proposal batches and ReadIndex rounds. They
+// explain where a slow request spent its time, at a cost of a few stores per batch instead of per
+// request.
 
 import type { LogIndex } from "../base/ids.ts";
 
-/** Far more than are ever under way; they are looked up right after a batch's end. */
+/** Number of batches retained. Lookups happen right after a batch completes, so this is ample. */
 const BATCHES_KEPT = 256;
 const ROUNDS_KEPT = 64;
 
-/** Monotonic times in ms of one batch; NaN: not yet, or not by this leader. */
+/** Monotonic timestamps of one batch. NaN means that this leader has not observed the stage. */
 export interface BatchTimes {
-  /** Of the last entry. */
+  /** Index of the batch's last entry. */
   index: LogIndex;
-  /** It entered the log: before that its proposals waited in the queue. */
+  /** Time at which the batch left the queue and was appended. */
   appendedMs: number;
-  /** It was on this leader's disk. */
+  /** Time at which the batch became durable on the leader. */
   durableMs: number;
-  /** A quorum had it. */
+  /** Time at which the committed batch started to be applied. */
   committedMs: number;
   appliedMs: number;
 }
@@ -27,12 +28,15 @@ interface RoundTimes {
 
 export class WorkTimes {
   readonly #batches: BatchTimes[] = [];
-  /** Batches ever noted; the newest is at `(#count - 1) % BATCHES_KEPT`. */
+  /** Total number of batches recorded. The newest is at `(#count - 1) % BATCHES_KEPT`. */
   #count = 0;
   readonly #rounds: RoundTimes[] = [];
   #roundCount = 0;
 
-  /** A batch up to `index` entered the log. Indexes only run back when a leader begins anew. */
+  /**
+   * Records the append of a batch that ends at `index`. Indexes decrease only after a leader
+   * change.
+   */
   appended(index: LogIndex, nowMs: number): void {
     const place = this.#count++ % BATCHES_KEPT;
     this.#batches[place] = {
@@ -56,12 +60,12 @@ export class WorkTimes {
     this.#mark(upTo, (batch) => batch.appliedMs, (batch) => batch.appliedMs = nowMs);
   }
 
-  /** A round of ReadIndex was confirmed. */
+  /** Records a confirmed ReadIndex round. */
   confirmed(beganMs: number, nowMs: number): void {
     this.#rounds[this.#roundCount++ % ROUNDS_KEPT] = { beganMs, confirmedMs: nowMs };
   }
 
-  /** The batch that holds `index`, if it is still remembered. */
+  /** Returns the batch that contains `index`, if it is still retained. */
   batchOf(index: LogIndex): BatchTimes | undefined {
     let found: BatchTimes | undefined;
     for (const batch of this.#newestFirst()) {
@@ -71,7 +75,7 @@ export class WorkTimes {
     return found;
   }
 
-  /** The longest round within [fromMs, toMs], in ms. */
+  /** Returns the duration of the longest round within [fromMs, toMs]. */
   longestRoundMs(fromMs: number, toMs: number): number | undefined {
     let longestMs: number | undefined;
     for (const { beganMs, confirmedMs } of this.#rounds) {
@@ -81,7 +85,9 @@ export class WorkTimes {
     return longestMs;
   }
 
-  /** Marks those up to `upTo` that are not marked; the marked ones come before them. */
+  /**
+   * Timestamps the unmarked batches up to `upTo`. Marked batches always precede unmarked batches.
+   */
   #mark(
     upTo: LogIndex,
     timeOf: (batch: BatchTimes) => number,

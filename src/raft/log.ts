@@ -101,7 +101,7 @@ export class RaftLog {
     if (conflict >= 0) {
       const from = entries[conflict].index;
       assert(from === prevIndex + 1 + conflict, `entry ${from} is out of sequence in its message`);
-      assert(from > this.committed, `entry ${from} conflicts with commit index ${this.committed}`);
+      assert(from > this.committed, `entry ${from} conflicts with a committed entry`);
       this.append(conflict === 0 ? entries : entries.slice(conflict));
     }
     this.commitTo(Math.min(leaderCommit, lastNew));

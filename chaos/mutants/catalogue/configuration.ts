@@ -43,8 +43,8 @@ export const CONFIGURATION_MUTANTS: readonly Mutant[] = [
     seenIn: "a replica with a damaged snapshot may vote, but neither campaigns nor serves",
     theme: "late-snapshots",
     file: "src/replica/replica.ts",
-    target: "    if (!this.serving && !this.isLeader) return; // neither campaigns",
-    replacement: "    // neither campaigns",
+    target: "    if (!this.serving && !this.isLeader) return;",
+    replacement: "",
   },
   {
     name: "removed-member-disrupts",

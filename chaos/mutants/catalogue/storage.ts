@@ -8,15 +8,11 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     breaks: "what was acknowledged survives a power cut",
     seenIn: "etcd issue 14370; Raft §5.1",
     file: "src/wal/wal.ts",
-    target: `    this.#record(onDurable);
-  }
-
-  /** Calls back once everything appended so far`,
-    replacement: `    this.#record(undefined);
-    Promise.resolve().then(onDurable);
-  }
-
-  /** Calls back once everything appended so far`,
+    target: `hardState ?? null, entries);
+    this.#record(onDurable);`,
+    replacement: `hardState ?? null, entries);
+    this.#record(undefined);
+    Promise.resolve().then(onDurable);`,
     recipe: "deno task chaos --workload register --nemesis power-cut --time-limit 25s",
   },
   {

@@ -93,8 +93,8 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
     seenIn: "a watch history that is shortened between a vote and its commit",
     recipe: BINDING,
     file: "src/store/store.ts",
-    target: "binds ? { ...txn, compares: [] } : txn",
-    replacement: "txn",
+    target: "const binds = isBinding(entry);\n    const now =",
+    replacement: "const binds = entry.length < 0;\n    const now =",
   },
   {
     name: "history-compared-in-old-prepare",

@@ -132,6 +132,7 @@ export class Door {
     const rest = {
       clock,
       kept: this.kept,
+      pacer: this.scripts.pacer,
       valueSizeBytesMax: service.valueSizeBytesMax,
       documentSizeBytesMax: () => this.encodings.documentSizeBytesMax,
     };

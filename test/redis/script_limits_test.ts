@@ -83,6 +83,40 @@ Deno.test("the scripts of a transaction share the time limit", async () => {
   assertEquals(await client.call("GET", "n"), "300");
 });
 
+Deno.test("the event loop gets a turn between long scripts, however they arrive", async (t) => {
+  const clock = new HandClock();
+  await using test = await TestDoor.open({ clock, cpuSeconds: undefined });
+  const clients = await Promise.all([0, 1, 2].map(() => test.client()));
+  await clients[0].call("EVAL", "return 1", 0);
+  // Each run of the script logs once, which takes 60 ms here. The timer is the node's heartbeat.
+  let runsSinceTimer = 0;
+  let mostRuns = 0;
+  test.door.tell = () => {
+    clock.nowMs += 60;
+    mostRuns = Math.max(mostRuns, ++runsSinceTimer);
+    clock.setTimer(1, () => runsSinceTimer = 0);
+  };
+  const keyless = ["EVAL", "redis.log(0, '') return 7", 0];
+  const keyed = ["EVAL", "redis.log(0, '') return redis.call('exists', KEYS[1]) + 7", 1, "k"];
+  const arrivals = {
+    "a pipeline without keys": () => clients[0].pipeline([keyless, keyless, keyless]),
+    "a pipeline with keys": () => clients[0].pipeline([keyed, keyed, keyed]),
+    "several clients": async () =>
+      (await Promise.all(clients.map((client) => client.pipeline([keyless])))).flat(),
+  };
+  for (const [name, send] of Object.entries(arrivals)) {
+    await t.step(name, async () => {
+      mostRuns = 0;
+      assertEquals([await send(), mostRuns], [[7, 7, 7], 1]);
+    });
+  }
+  await t.step("a transaction runs each script once in its atomic step", async () => {
+    const all = await clients[0].pipeline([["MULTI"], keyless, keyless, keyless, ["EXEC"]]);
+    assertEquals([all.at(-1), mostRuns], [[7, 7, 7], 3]);
+  });
+  await test.door.scripts.pacer.whenReady(() => {});
+});
+
 Deno.test("time in which the process does not run is not charged to a script", async () => {
   await using test = await TestDoor.open({ clock: new SteppingClock(), cpuSeconds: () => 1 });
   const client = await test.client();

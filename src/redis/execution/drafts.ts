@@ -5,6 +5,7 @@ import { Basis, Unread } from "./basis.ts";
 import type { Queued, Sight } from "../client.ts";
 import type { Call, Command, Edit, Work } from "../commands/command.ts";
 import { NO_LIST, type Reply } from "../protocol/reply.ts";
+import type { Pacer } from "../scripts/pacer.ts";
 import { DryRun, Impossible } from "./dry_run.ts";
 import { checkReplySize, OverBudget, withBudget } from "../budget.ts";
 
@@ -65,9 +66,16 @@ export function draftOf(command: Drafting, call: Call): Draft | Promise<Draft> {
 
 const NO_ROOM = { valueSizeBytesMax: 0, documentSizeBytesMax: Infinity };
 
-/** The draft with a key that it depends on, if there is one: scripts need not name any. */
-export function located(draft: Draft): Draft {
+/**
+ * Returns the draft with a key that it depends on, if there is one. A script need not name its keys,
+ * so it is run until it uses the first.
+ */
+export function located(draft: Draft, pacer: Pacer): Draft | Promise<Draft> {
   if (draft.keys.length > 0) return draft;
+  return pacer.isPaused ? pacer.whenReady(() => locate(draft)) : locate(draft);
+}
+
+function locate(draft: Draft): Draft {
   try {
     withBudget(() => draft.tryOut(new DryRun(Basis.empty(), NO_ROOM)));
   } catch (error) {
@@ -78,7 +86,11 @@ export function located(draft: Draft): Draft {
 }
 
 /** The reply to a draft that depends on no key. */
-export function replyAlone(draft: Draft): Reply {
+export function replyAlone(draft: Draft, pacer: Pacer): Promise<Reply> {
+  return pacer.whenReady(() => runAlone(draft));
+}
+
+function runAlone(draft: Draft): Reply {
   const dryRun = new DryRun(Basis.empty(), NO_ROOM);
   try {
     const reply = withBudget(() => draft.tryOut(dryRun));

@@ -150,15 +150,16 @@ export async function carryOutErrand(door: Door, request: Uint8Array): Promise<U
 }
 
 async function carryOut(call: Call, manner: PlainManner): Promise<Drafted> {
+  const { pacer } = call.door.scripts;
   try {
     if ("steps" in manner) return { ok: true, reply: await manner.steps(call) };
     const draft = "work" in manner
       ? draftOfWork(manner.work(call))
       : "edit" in manner
       ? draftOfEdit(manner.edit(call))
-      : located(await draftOf(manner as Drafting, call));
+      : await located(await draftOf(manner as Drafting, call), pacer);
     const place = placeOf(call, draft.keys);
-    if (place === undefined) return { ok: true, reply: replyAlone(draft) };
+    if (place === undefined) return { ok: true, reply: await replyAlone(draft, pacer) };
     return await call.door.draft(call.client, place, draft);
   } catch (error) {
     return { ok: true, reply: errorReply(error) };

@@ -27,6 +27,7 @@ import type { Keyspace } from "./keyspace.ts";
 import { ErrorReply, NO_LIST, type Reply } from "../protocol/reply.ts";
 import type { Draft, Errand } from "./drafts.ts";
 import { LONG_ELSEWHERE } from "./dry_run.ts";
+import type { Pacer } from "../scripts/pacer.ts";
 import { SEVERAL } from "../spread.ts";
 import { Tidying } from "./tidying.ts";
 import type { KeptStructures } from "../structures/kept_structures.ts";
@@ -46,6 +47,7 @@ export interface ReadThenWriteOptions {
   readonly keyspace: Keyspace;
   readonly valueSizeBytesMax: number;
   readonly kept: KeptStructures;
+  readonly pacer: Pacer;
   /** Structures with longer documents become long values where the partition knows them. */
   documentSizeBytesMax(): number;
   /** Carries out scripts that look at keys of other partitions, which they have not named; absent: they fail. */
@@ -240,7 +242,14 @@ class Lane {
       }
       const basis = await this.#basis(group, needs, from, isSure);
       if (!(basis instanceof Basis)) return { count: group.length, ...basis };
-      const tried = this.#try(group, basis);
+      const { pacer } = this.#options;
+      if (pacer.isPaused && keyspace.applied(this.#partition) !== undefined) {
+        // A local basis is a live view of the replica, so it cannot be kept across a pause.
+        await pacer.whenReady(() => {});
+        continue;
+      }
+      const attempt = () => this.#try(group, basis);
+      const tried = pacer.isPaused ? await pacer.whenReady(attempt) : attempt();
       if ("missing" in tried) {
         for (const key of tried.missing) needs.keys.add(key);
         // With more of them there would be more to read, time after time.

@@ -96,7 +96,11 @@ function stepOf(call: Call, { command, words }: Queued): Step | Promise<Step> {
     }
     assert(!("steps" in command || "choose" in command), "it is carried out apart, or at once");
     const draft = draftOf(command, own);
-    return draft instanceof Promise ? draft.then(located).catch(failedStep) : located(draft);
+    const { pacer } = call.door.scripts;
+    const step = draft instanceof Promise
+      ? draft.then((ready) => located(ready, pacer))
+      : located(draft, pacer);
+    return step instanceof Promise ? step.catch(failedStep) : step;
   } catch (error) {
     return failedStep(error);
   }
@@ -287,7 +291,7 @@ async function executeTogether(
 ): Promise<Reply> {
   const draft = await draftOfAll(call, queued, queued.map((one) => stepOf(call, one)), watched);
   const place = placeOf(call, draft.keys);
-  if (place === undefined) return replyAlone(draft);
+  if (place === undefined) return await replyAlone(draft, call.door.scripts.pacer);
   const drafted = await call.door.draft(call.client, place, draft);
   return drafted.ok ? drafted.reply : call.door.refusal(call.client, drafted, draft.keys[0]);
 }

@@ -6,6 +6,7 @@ import { CommandError } from "../commands/command.ts";
 import { Engine } from "./engine.ts";
 import { Deadline, type DeadlineOptions } from "./limits.ts";
 import { meterModule } from "./metering.ts";
+import { Pacer } from "./pacer.ts";
 import { ScriptCache } from "./script_cache.ts";
 
 export interface ScriptsOptions extends DeadlineOptions {
@@ -27,12 +28,14 @@ export async function preloadInterpreter(): Promise<WebAssembly.Module> {
 
 export class Scripts {
   readonly cache: ScriptCache;
+  readonly pacer: Pacer;
   readonly #options: ScriptsOptions;
   #engine: Engine | undefined;
   #loading: Promise<Engine> | undefined;
 
   constructor(options: ScriptsOptions) {
     this.#options = options;
+    this.pacer = new Pacer(options.clock);
     this.cache = new ScriptCache({
       digestOf: (text) => this.digestOf(text),
       onDisplaced: ({ digest }, owner = "", by = "") =>

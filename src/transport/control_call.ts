@@ -1,6 +1,5 @@
-// One request and one reply on a connection of their own, between nodes that need not be in a cluster
-// yet. The first nodes find each other this way, and a new node reaches its first member. Both sides
-// prove that they know the secret.
+// Control calls: a single request and response on a dedicated, mutually authenticated connection.
+// The nodes need not be in a cluster yet, so these calls are used for bootstrapping and joining.
 
 import { concatBytes } from "../base/bytes.ts";
 import { CodecError } from "../base/codec.ts";
@@ -27,9 +26,11 @@ import { reasonBytes, reasonText, ResponseStatus } from "./requests.ts";
 const CALL_BUFFER_BYTES = 8 * 1024;
 
 /**
- * Asks the node that listens at `address`. Rejects with an Error that names the address if it can't be reached, or does
- * not reply: once it is reached it has `timeoutMs`, and the way there and back. The call may have been handled then.
- * `onVersion` is told the version of the protocol on which the two agreed.
+ * Calls the node at `address`. After the handshake, it has `timeoutMs` plus one round trip to
+ * reply. `onVersion` receives the negotiated protocol version.
+ *
+ * Rejects with an error that includes the address if the call fails. The node may still have
+ * handled the call.
  */
 export async function callAddress(
   environment: TransportEnvironment,
@@ -88,7 +89,7 @@ export async function callAddress(
   }
 }
 
-/** Serves the one call of an accepted connection, then closes it. Never rejects. */
+/** Serves a single call on an accepted connection and then closes it. Never rejects. */
 export async function serveCall(
   environment: TransportEnvironment,
   connection: Connection,

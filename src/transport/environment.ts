@@ -1,11 +1,11 @@
-// What every part of the transport is given, and what it delivers. Types only.
+// Dependencies of the peer transport, and the handlers to which it delivers events.
 
 import type { NodeId, PartitionId } from "../base/ids.ts";
 import type { Address, Clock, Digest, Log, Network, Process, Random } from "../platform/ports.ts";
 import type { Message } from "../raft/mod.ts";
 import type { ProtocolVersions } from "./parameters.ts";
 
-/** What the parts of the transport share. */
+/** Dependencies and settings shared by all transport components. */
 export interface TransportEnvironment {
   readonly network: Network;
   readonly clock: Clock;
@@ -13,61 +13,70 @@ export interface TransportEnvironment {
   readonly digest: Digest;
   readonly log: Log;
   readonly process: Process;
-  /** 1..64 printable ASCII characters. */
+  /** ID of this node: 1 to 64 printable ASCII characters. */
   readonly nodeId: NodeId;
-  /** Ascends with each start of this node. */
+  /** Incarnation number, which increases each time that this node starts. */
   readonly bootNonce: number;
-  /** Shared by all nodes of a cluster; empty if none is configured. 16 random bytes are wise. */
+  /** Secret shared by all nodes, or empty if none is configured. Use at least 16 random bytes. */
   readonly secret: Uint8Array;
-  /** Our cluster; "" before there is one: then only control calls are made and served. */
+  /** Returns the cluster ID, or "" before joining, when only control calls are possible. */
   readonly clusterId: () => string;
-  /** Versions that this node speaks to its peers; by default those of the program. */
+  /** Supported peer protocol versions. Defaults to `PEER_PROTOCOL_VERSIONS`. */
   readonly protocol?: ProtocolVersions;
-  /** The cluster's feature level: older versions are refused. By default none is. */
+  /** Returns the cluster's feature level. Older protocol versions are rejected. */
   readonly requiredVersion?: () => number;
-  /** A factor for how long a silent link is borne; by default 1. */
+  /** Returns the multiplier for the keepalive timeout. Defaults to 1. */
   readonly patience?: () => number;
-  /** Asks for `Transport.flush()` at the end of this turn. */
+  /** Requests a call to `Transport.flush()` at the end of this turn. */
   readonly scheduleFlush: () => void;
   /**
-   * Where to dial instead of `address`, for proxies and address translation. Control calls are made
-   * by address alone: their `nodeId` is undefined.
+   * Returns the address to dial instead of `address`, for proxies and address translation. `nodeId`
+   * is undefined for control calls.
    */
   readonly dialOverride: (nodeId: NodeId | undefined, address: Address) => Address;
 }
 
-/** "outbound": the link that this node dialled and sends on. "inbound": the link on which the peer sends. */
+/**
+ * Direction of a link. This node dials and sends on an outbound link, and receives on an inbound
+ * link.
+ */
 export type LinkDirection = "outbound" | "inbound";
 
-/** The far end of a control call. */
+/** Sender of a control call. */
 export interface Caller {
   readonly nodeId: NodeId;
-  /** "" while it belongs to no cluster. */
+  /** Caller's cluster ID, or "" if it is not in a cluster. */
   readonly clusterId: string;
 }
 
 /**
- * What the transport delivers. Calls never overlap. A synchronous handler may throw CodecError on bytes
- * that no peer sends, which closes their link; anything else it throws ends the process.
+ * Callbacks for incoming messages and link events. A synchronous handler may throw `CodecError` for
+ * malformed input, which closes that link. Any other exception terminates the process.
  */
 export interface TransportHandlers {
-  /** `wallMs` is the sender's wall clock (RULES 18). */
+  /** Handles a Raft message. `wallMs` is the sender's wall clock (invariant: partition-time). */
   onRaft(from: NodeId, group: PartitionId, message: Message, wallMs: number): void;
-  /** Runs `deliver`, which hands over everything that one read of a link brought. By default at once. */
+  /**
+   * Wraps `deliver`, which dispatches all frames from one socket read. If omitted, `deliver` is
+   * called directly.
+   */
   onRead?(deliver: () => void): void;
-  /** Runs a peer's request, each at most once. `body` belongs to the callee. A rejection means "unknown". */
+  /**
+   * Executes a forwarded request, at most once. The handler owns `body`. If the promise rejects,
+   * the sender sees an unknown outcome.
+   */
   onRequest(from: NodeId, body: Uint8Array, budgetMs: number): Promise<Uint8Array>;
-  /** Answers a control call of a node that knows the secret. What it rejects with is the answer. */
+  /** Handles an authenticated control call. A rejection is returned to the caller as an error. */
   onControl(body: Uint8Array, caller: Caller): Promise<Uint8Array>;
-  /** `body` belongs to the callee. */
+  /** Handles a datagram. The handler owns `body`. */
   onDatagram(from: NodeId, body: Uint8Array): void;
   onLinkUp(nodeId: NodeId, direction: LinkDirection): void;
   onLinkDown(nodeId: NodeId, direction: LinkDirection, reason: string): void;
-  /** The peer has restarted: its process is a new one. Comes before the new link's `onLinkUp`. */
+  /** Called when a peer has a new incarnation, before `onLinkUp` for its new link. */
   onPeerRestarted?(nodeId: NodeId): void;
 }
 
-/** The text of anything that was thrown. */
+/** Returns the message of a thrown value. */
 export function textOf(cause: unknown): string {
   return cause instanceof Error ? cause.message : String(cause);
 }

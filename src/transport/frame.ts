@@ -1,11 +1,11 @@
-// Frames: a byte stream between two nodes is cut into them. Owns header layout, checks and the reader;
-// knows no payload. A frame that fails a check is an error of the whole link, never skipped.
+// Length-prefixed, checksummed framing for peer connections. A frame that fails validation is never
+// skipped: it closes the link.
 //
 //   offset size
 //        0    4  payload length, big-endian
 //        4    1  type
 //        5    1  flags, 0 in this version
-//        6    2  header check over the six bytes before it, see headerCheck()
+//        6    2  checksum of the preceding six bytes, see headerCheck()
 //        8    4  CRC-32 of the payload
 //       12       payload
 
@@ -16,7 +16,7 @@ import { LARGE_PAYLOAD_BYTES } from "./parameters.ts";
 
 export const FRAME_HEADER_BYTES = 12;
 
-/** What a payload is. The numbers are protocol; gaps leave room within each kind. */
+/** Frame types. The numbers are part of the protocol, and the gaps allow for additions. */
 export const FrameType = {
   Hello: 1,
   Welcome: 2,
@@ -28,23 +28,25 @@ export const FrameType = {
   Raft: 32,
   Request: 33,
   Response: 34,
-  /** Opaque bytes that may get lost: snapshot transfer, gossip. */
+  /** Opaque best-effort payload, used for snapshot transfer and gossip. */
   Datagram: 35,
   Call: 48,
   CallReply: 49,
-  /** A frame withdrawn before a byte of it was sent; its payload means nothing. */
+  /** A frame that was withdrawn before it was sent. Its payload is ignored. */
   Void: 63,
 } as const;
 
 /**
- * Check of length, type and flags, so that a damaged length is noticed at once and not after waiting
- * for bytes that never come. Every change of a single bit changes it.
+ * Computes a checksum of the length, type and flags that detects every single-bit error. A corrupt
+ * length is thus detected immediately, instead of after waiting for bytes that never arrive.
  */
 export function headerCheck(lengthBytes: number, type: number, flags: number): number {
   return (Math.imul(lengthBytes ^ (type << 24) ^ (flags << 16) ^ 0x504e_544e, 0x9e37_79b1) >>> 16);
 }
 
-/** Writes the header of the frame at the start of `frame`, whose payload of `lengthBytes` is there. */
+/**
+ * Writes the header at the start of `frame`. The payload of `lengthBytes` must already be in place.
+ */
 export function writeFrameHeader(frame: Uint8Array, type: number, lengthBytes: number): void {
   const payload = frame.subarray(FRAME_HEADER_BYTES, FRAME_HEADER_BYTES + lengthBytes);
   putU32(frame, 0, lengthBytes);
@@ -52,7 +54,7 @@ export function writeFrameHeader(frame: Uint8Array, type: number, lengthBytes: n
   putU32(frame, 8, crc32(payload));
 }
 
-/** A DataView for three numbers costs several times what they do. */
+/** Writes a big-endian u32. Creating a `DataView` would cost several times more than the writes. */
 function putU32(bytes: Uint8Array, offset: number, value: number): void {
   bytes[offset] = value >>> 24;
   bytes[offset + 1] = value >>> 16;
@@ -62,9 +64,9 @@ function putU32(bytes: Uint8Array, offset: number, value: number): void {
 
 export interface Frame {
   readonly type: number;
-  /** Valid until the reader is next asked for room, unless `owned`. */
+  /** Frame payload. Unless `owned`, it is valid only until the next call to `room()`. */
   readonly payload: Uint8Array;
-  /** True if the payload has a buffer of its own, which is never overwritten. */
+  /** Whether the payload has a dedicated buffer that is never overwritten. */
   readonly owned: boolean;
 }
 
@@ -78,22 +80,22 @@ interface LargeFrame {
 const FIRST_BUFFER_BYTES = 4 * 1024;
 
 /**
- * Cuts a byte stream into frames.
+ * Incremental decoder that splits a byte stream into frames.
  *
- * *Contract:* read into `room()`, tell `filled()`, then take frames with `next()` until it returns
- * undefined; in this order, over and over. After a CodecError the stream is beyond repair.
+ * *Contract:* repeatedly read into `room()`, call `filled()`, and then call `next()` until it
+ * returns undefined. The stream is unusable after a `CodecError`.
  */
 export class FrameReader {
-  /** Grows up to `#bufferBytes` where the stream fills it: most links are quiet. */
+  /** Read buffer. It starts small because most links are quiet, and grows up to `#bufferBytes`. */
   #buffer: Uint8Array<ArrayBuffer>;
   #view: DataView;
   readonly #bufferBytes: number;
   #start = 0;
   #end = 0;
-  /** The last read took all the room there was. */
+  /** Whether the last read filled the buffer. */
   #isFull = false;
   #large: LargeFrame | null = null;
-  /** Longer payloads are an error. Raised once the peer has proved that it knows the secret. */
+  /** Maximum payload size. It is raised after the peer has authenticated. */
   payloadBytesMax: number;
 
   constructor(bufferBytes: number, payloadBytesMax: number) {
@@ -103,7 +105,7 @@ export class FrameReader {
     this.payloadBytesMax = payloadBytesMax;
   }
 
-  /** Where the next bytes of the stream go; never empty. */
+  /** Returns the non-empty buffer into which the next bytes must be read. */
   room(): Uint8Array {
     if (this.#large !== null) return this.#large.payload.subarray(this.#large.filledBytes);
     if (this.#start > 0) {
@@ -121,7 +123,7 @@ export class FrameReader {
     return this.#end === 0 ? this.#buffer : this.#buffer.subarray(this.#end);
   }
 
-  /** The stream's next `count` bytes stand at the start of the last `room()`. */
+  /** Records that `count` bytes were read into the buffer returned by `room()`. */
   filled(count: number): void {
     if (this.#large !== null) this.#large.filledBytes += count;
     else {
@@ -130,7 +132,9 @@ export class FrameReader {
     }
   }
 
-  /** The next whole frame; undefined when more bytes are needed. Throws CodecError. */
+  /**
+   * Returns the next complete frame, or undefined if more bytes are needed. Throws `CodecError`.
+   */
   next(): Frame | undefined {
     if (this.#large === null) {
       const frame = this.#nextSmall();

@@ -1,16 +1,16 @@
-// Frames on their way out, back to back in one reused buffer. Encoders write straight into it; one frame
-// at most is open at its end.
+// Reusable buffer of outgoing frames. Encoders write directly into the last frame, which stays open
+// until it is completed.
 
 import { assert } from "../base/assert.ts";
 import { BytesWriter } from "../base/codec.ts";
 import { FRAME_HEADER_BYTES, FrameType, writeFrameHeader } from "./frame.ts";
 
-/** Grows where more is sent: most links are quiet. */
+/** Initial buffer size. It is small because most links are quiet. */
 const INITIAL_BYTES = 2 * 1024;
 const NO_HEADER = new Uint8Array(FRAME_HEADER_BYTES);
 
 export class FrameWriter {
-  /** Takes the payload of the open frame. */
+  /** Underlying writer. Bytes written to it extend the open frame's payload. */
   readonly payload: BytesWriter;
   #openAt = -1;
   #openType = 0;
@@ -50,7 +50,7 @@ export class FrameWriter {
     this.#openAt = -1;
   }
 
-  /** Appends a whole frame. Returns its offset. */
+  /** Appends a complete frame and returns its offset. */
   append(type: number, payload: Uint8Array): number {
     const offset = this.open(type);
     this.payload.raw(payload);
@@ -58,26 +58,32 @@ export class FrameWriter {
     return offset;
   }
 
-  /** Turns the complete frame at `offset`, of `lengthBytes`, into one that its reader skips. */
+  /**
+   * Turns the completed frame at `offset`, with a payload of `lengthBytes`, into a Void frame that
+   * the receiver skips.
+   */
   withdraw(offset: number, lengthBytes: number): void {
     assert(offset !== this.#openAt, "an open frame can't be withdrawn");
     writeFrameHeader(this.payload.view(offset), FrameType.Void, lengthBytes);
   }
 
-  /** A view on all frames; valid until the next write or `clear`. */
+  /**
+   * Completes the open frame and returns a view of all frames, valid until the next write or
+   * `clear`.
+   */
   view(): Uint8Array<ArrayBuffer> {
     this.complete();
     return this.payload.view();
   }
 
-  /** Forgets everything; keeps the memory. */
+  /** Discards all frames but keeps the buffer. */
   clear(): void {
     this.payload.clear();
     this.#openAt = -1;
   }
 }
 
-/** One frame by itself, for handshakes and control calls. */
+/** Encodes a standalone frame, for handshakes and control calls. */
 export function singleFrame(type: number, payload: Uint8Array): Uint8Array<ArrayBuffer> {
   const frame = new Uint8Array(FRAME_HEADER_BYTES + payload.length);
   frame.set(payload, FRAME_HEADER_BYTES);

@@ -1,16 +1,14 @@
-// The first frames of every connection, by which each side identifies the other. Both prove that they know
-// the cluster's secret by answering a fresh challenge; the secret itself never travels. Owns the layouts and
-// proofs of these frames and the order of steps on both sides.
+// Connection handshake: mutual challenge-response authentication with HMAC-SHA256, plus protocol
+// version negotiation. The shared secret is never sent.
 //
-//   dialler                                    acceptor
-// The dialler proposes a version in HELLO. An acceptor that speaks it answers WELCOME in the same version.
-// Another one refuses, and the dialler comes back with an older version.
+//   dialler                                                                          acceptor
+//   HELLO {magic, version, kind, challenge, wall clock, cluster, node, boot nonce, wanted node} ->
+//       <- WELCOME {version, challenge, wall clock, cluster, node, boot nonce, proof}, or REFUSE
+//   PROOF {proof}, or REFUSE if the dialler rejects the acceptor ->
+//       <- READY {}, or REFUSE {code, text}
 //
-//   HELLO   {magic, version, kind, challenge, wall clock, cluster, node, boot nonce, wanted node}  ->
-//        <- WELCOME {version, challenge, wall clock, cluster, node, boot nonce, proof}, or REFUSE
-//   PROOF   {proof}  ->
-//        <- READY {}, or REFUSE {code, text}
-// A dialler that does not accept the other side sends REFUSE in place of PROOF.
+// The dialler proposes a version in HELLO. An acceptor that supports it replies in the same
+// version. Otherwise it sends REFUSE, and the dialler reconnects with the next older version.
 
 import { concatBytes, NO_BYTES, utf8Bytes } from "../base/bytes.ts";
 import { BytesReader, BytesWriter, CodecError } from "../base/codec.ts";
@@ -33,15 +31,15 @@ const MAGIC = 0x504e_544e;
 const CHALLENGE_BYTES = 32;
 const PROOF_BYTES = 32;
 
-/** What a connection is for. */
+/** Purpose of a connection. */
 export const LinkKind = {
-  /** Frames from dialler to acceptor, both in one cluster. */
+  /** A long-lived link from the dialler to the acceptor, within one cluster. */
   Link: 1,
-  /** One control call; the callers need not be in a cluster yet. */
+  /** A single control call. Neither node needs to be in a cluster yet. */
   Call: 2,
 } as const;
 
-/** Why a handshake failed; it travels as its place in REFUSAL_CODES. */
+/** Reason for a failed handshake, encoded on the wire as its index in `REFUSAL_CODES`. */
 export type RefusalCode =
   | "version"
   | "cluster"
@@ -61,13 +59,13 @@ const REFUSAL_CODES: readonly RefusalCode[] = [
   "outlived",
 ];
 
-/** The other side is not our peer, or says that we are not its peer. */
+/** Thrown when either side rejects the handshake. */
 export class HandshakeError extends Error {
   override name = "HandshakeError";
   readonly code: RefusalCode;
-  /** True if the other side refused us, false if we refuse it. */
+  /** True if the peer rejected this node, and false if this node rejected the peer. */
   readonly byPeer: boolean;
-  /** The other side had proved before that it knows the secret. */
+  /** Whether the peer had already authenticated. */
   readonly isProven: boolean;
   constructor(code: RefusalCode, message: string, byPeer = false, isProven = false) {
     super(message);
@@ -77,21 +75,21 @@ export class HandshakeError extends Error {
   }
 }
 
-/** What the other side says of itself. */
+/** Identity that the peer claims. */
 interface Introduction {
   readonly kind: number;
-  /** Version of the protocol that is spoken from here on. */
+  /** Negotiated protocol version. */
   readonly version: number;
   readonly nodeId: NodeId;
   readonly bootNonce: number;
   readonly clusterId: string;
-  /** The other side's wall clock when it introduced itself. */
+  /** Peer's wall clock at the time of the handshake. */
   readonly wallMs: number;
 }
 
-/** What the other side has proved to be. */
+/** Authenticated identity of the peer. */
 export interface Session extends Introduction {
-  /** How long the other side's last answer took. */
+  /** Round-trip time of the last handshake exchange. */
   readonly roundTripMs: number;
 }
 
@@ -100,14 +98,17 @@ interface Hello {
   readonly wantedNodeId: NodeId;
 }
 
-/** The versions that a node speaks now. */
+/** Returns the range of protocol versions that this node currently accepts. */
 export function versionsOf(environment: TransportEnvironment): ProtocolVersions {
   const { protocol = PEER_PROTOCOL_VERSIONS, requiredVersion } = environment;
   const { oldest, newest } = protocol;
   return { oldest: Math.max(oldest, requiredVersion?.() ?? oldest), newest };
 }
 
-/** The version to propose after `version` was refused as unknown: the next older; undefined if there is none. */
+/**
+ * Returns the next older version if the peer rejected `version` as unsupported. Returns undefined
+ * for any other failure, or if there is no older version.
+ */
 export function olderVersion(
   environment: TransportEnvironment,
   version: number,
@@ -140,7 +141,7 @@ function readIntroduction(
   kind: number,
   version: number,
 ): Introduction {
-  reader.raw(CHALLENGE_BYTES); // proved by the hash over the whole payload
+  reader.raw(CHALLENGE_BYTES); // the proof covers the challenge as part of the payload
   const wallMs = readTime(reader);
   const clusterId = readName(reader);
   const nodeId = readName(reader);
@@ -176,7 +177,10 @@ const PROOF_LABELS = {
   dialler: utf8Bytes("pontoon dialler\0"),
 };
 
-/** What the proofs cover: both introductions, so that none can be replayed or reflected. */
+/**
+ * Computes the HMAC of the role and both handshake messages. Including both challenges prevents
+ * replay attacks, and including the role prevents reflection attacks.
+ */
 function proofOf(
   role: keyof typeof PROOF_LABELS,
   hello: Uint8Array,
@@ -187,12 +191,12 @@ function proofOf(
   return digest.hmacSha256(secret, concatBytes([PROOF_LABELS[role], hello, welcome]));
 }
 
-/** A connection during its handshake: whole frames in, whole frames out, all within a time limit. */
+/** Frame-level I/O on a connection during its handshake. */
 class Conversation {
   readonly #clock: Clock;
   readonly #connection: Connection;
   readonly #reader: FrameReader;
-  /** The other side has proved that it knows the secret. */
+  /** Whether the peer has authenticated. */
   isProven = false;
   roundTripMs = 0;
 
@@ -206,7 +210,7 @@ class Conversation {
     await this.#connection.write(singleFrame(type, payload));
   }
 
-  /** Sends a frame and receives its answer, of `answerType`. */
+  /** Sends a frame and returns the payload of the response, which must have type `answerType`. */
   async ask(type: number, payload: Uint8Array, answerType: number): Promise<Uint8Array> {
     const sentMs = this.#clock.monotonicMs();
     await this.send(type, payload);
@@ -215,7 +219,10 @@ class Conversation {
     return answer;
   }
 
-  /** Runs `steps`. If this side refuses, it tells the other side why, so that both can log it. */
+  /**
+   * Runs `steps`. If this side rejects the handshake, sends the reason so that both sides can log
+   * it.
+   */
   async orRefuse(steps: () => Promise<Session>): Promise<Session> {
     try {
       return await steps();
@@ -227,7 +234,7 @@ class Conversation {
     }
   }
 
-  /** A copy of the next frame's payload, which must be of `type`. */
+  /** Returns a copy of the next frame's payload. Throws unless the frame has the given type. */
   async receive(type: number): Promise<Uint8Array> {
     const frame = await receiveFrame(this.#connection, this.#reader);
     if (frame.type === FrameType.Refuse) throw refusalOf(frame.payload, this.isProven);
@@ -238,7 +245,7 @@ class Conversation {
   }
 }
 
-/** Reads until a frame is whole. Throws CodecError, also at the end of the stream. */
+/** Reads one complete frame. Throws `CodecError` on malformed input or at the end of the stream. */
 export async function receiveFrame(connection: Connection, reader: FrameReader): Promise<Frame> {
   for (;;) {
     const frame = reader.next();
@@ -259,7 +266,7 @@ function encodeRefusal({ code, message }: HandshakeError): Uint8Array {
   return concatBytes([new Uint8Array([REFUSAL_CODES.indexOf(code)]), reasonBytes(message)]);
 }
 
-/** Closes the connection, and so fails `work`, if that takes longer than `limitMs`. */
+/** Runs `work` and closes the connection if it fails or takes longer than `limitMs`. */
 async function within<T>(
   limitMs: number,
   connection: Connection,
@@ -282,18 +289,19 @@ async function within<T>(
   }
 }
 
-/** What a dialler asks for. */
+/** Parameters of an outgoing handshake. */
 interface Dialling {
   readonly kind: number;
-  /** The node that should answer; "" accepts any node (calls only). */
+  /** Expected ID of the acceptor. Control calls may use "" to accept any node. */
   readonly wantedNodeId: NodeId;
   /** The version to propose, one of {@linkcode versionsOf}. */
   readonly version: number;
 }
 
 /**
- * The dialler's side. Rejects with HandshakeError, CodecError or what the connection rejects with;
- * the connection is closed then. See {@linkcode olderVersion} for what may follow.
+ * Performs the dialler's side of the handshake. On failure, closes the connection and rejects with
+ * `HandshakeError`, `CodecError` or the connection's error. See {@linkcode olderVersion} for
+ * retrying.
  */
 export function dialHandshake(
   connection: Connection,
@@ -339,8 +347,9 @@ async function introduce(
 }
 
 /**
- * The acceptor's side. Rejects as {@linkcode dialHandshake}, having told the dialler why. `isOutlived`: there is a
- * link with a newer life of that node.
+ * Performs the acceptor's side of the handshake. Fails in the same way as {@linkcode
+ * dialHandshake}. `isOutlived` returns true if a newer incarnation of the dialling node is already
+ * connected.
  */
 export function acceptHandshake(
   connection: Connection,
@@ -380,7 +389,7 @@ export function acceptHandshake(
   });
 }
 
-/** Refuses the older of two processes that run as one node. */
+/** Creates the error that rejects the older of two processes with the same node ID. */
 export function outlived({ nodeId, bootNonce }: Session): HandshakeError {
   return new HandshakeError(
     "outlived",

@@ -1,5 +1,5 @@
-// A link that a peer dialled: reads its frames and hands them on. The only bytes this side ever writes
-// to it are pongs. Malformed bytes close it with one log line and harm no other link.
+// Receiving end of a peer link: decodes and dispatches the frames on a connection that the peer
+// dialled. This side writes only pongs. Malformed input closes this link and affects no other link.
 
 import { BytesReader, CodecError } from "../base/codec.ts";
 import type { NodeId } from "../base/ids.ts";
@@ -14,15 +14,15 @@ import { type RaftFrame, readRaftFrame } from "./raft_codec.ts";
 import { type CallResult, readRequest, readResponse, type RequestFrame } from "./requests.ts";
 import { TransitEstimate } from "./transit.ts";
 
-/** Takes the link's decoded frames. A call that throws CodecError closes the link. */
+/** Receiver for a link's decoded frames. Throwing `CodecError` from a method closes the link. */
 export interface InboundSink {
   onRaftFrame(link: InboundLink, frame: RaftFrame): void;
-  /** Runs `deliver`, which hands over everything that one read brought. */
+  /** Wraps `deliver`, which dispatches all frames from one socket read. */
   onRead(deliver: () => void): void;
-  /** `budgetMs` is what is left of the request's budget; its body belongs to the callee. */
+  /** Handles a request that has `budgetMs` remaining. The sink owns the request body. */
   onRequestFrame(link: InboundLink, request: RequestFrame, budgetMs: number): void;
   onResponseFrame(link: InboundLink, sequence: number, result: CallResult): void;
-  /** The body belongs to the callee. */
+  /** Handles a datagram. The sink owns `body`. */
   onDatagramFrame(link: InboundLink, body: Uint8Array): void;
   onInboundClosed(link: InboundLink, reason: string): void;
 }
@@ -54,7 +54,7 @@ export class InboundLink {
     this.#environment = environment;
     this.#sink = sink;
     const { clock } = environment;
-    this.#heardMs = clock.monotonicMs() + session.roundTripMs; // the first ping has a way to go
+    this.#heardMs = clock.monotonicMs() + session.roundTripMs; // allow time for the first ping
     this.#wallOffsetMs = session.wallMs - clock.wallMs();
   }
 
@@ -62,7 +62,9 @@ export class InboundLink {
     return this.session.nodeId;
   }
 
-  /** The peer's wall clock minus this node's, as of the last ping, its passage included. */
+  /**
+   * Peer's wall clock minus the local wall clock at the last ping, not corrected for network delay.
+   */
   get wallOffsetMs(): number {
     return this.#wallOffsetMs;
   }
@@ -71,7 +73,7 @@ export class InboundLink {
     return this.#readBytes;
   }
 
-  /** Reads until the link ends. Rejects only with what the sink throws. */
+  /** Reads until the link closes. Rejects only if the sink throws. */
   async run(): Promise<void> {
     const { clock } = this.#environment;
     while (!this.#closed) {
@@ -103,7 +105,7 @@ export class InboundLink {
     }
   };
 
-  /** Decodes the whole of a frame before any of it is handed on. Throws CodecError. */
+  /** Fully decodes a frame and then dispatches it. Throws `CodecError`. */
   #take({ type, payload, owned }: Frame): void {
     const sink = this.#sink;
     switch (type) {
@@ -139,7 +141,7 @@ export class InboundLink {
   #answerPing(sentMs: number, wallMs: number): void {
     this.#transit.latenessMs(sentMs, this.#heardMs);
     this.#wallOffsetMs = wallMs - this.#environment.clock.wallMs();
-    if (this.#ponging) return; // the peer reads no pongs; its next ping will do
+    if (this.#ponging) return; // a pong is still being written, so skip this ping
     this.#pong.clear();
     this.#pong.open(FrameType.Pong);
     this.#pong.payload.f64(sentMs);
@@ -150,7 +152,10 @@ export class InboundLink {
     );
   }
 
-  /** Called at each keepalive interval; `stalled` if this node itself did not run for a while. */
+  /**
+   * Closes the link if the peer has been silent for too long. Called every keepalive interval.
+   * `stalled` means that this process was paused, which resets the timeout.
+   */
   keepAlive(nowMs: number, stalled: boolean): void {
     if (stalled) this.#heardMs = nowMs;
     const silenceMs = nowMs - this.#heardMs;

@@ -1,4 +1,4 @@
-// Peer links over TCP: what other folders may use of them. Re-exports only.
+// Entry point of the TCP peer transport. Contains only re-exports.
 
 export type { TransportEnvironment } from "./environment.ts";
 export { HandshakeError } from "./handshake.ts";

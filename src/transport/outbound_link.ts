@@ -1,6 +1,8 @@
-// The link to one peer: dialled, identified by a handshake, kept alive, and dialled again when it breaks.
-// Everything that this node sends to the peer goes over this link; only pongs come back. Nothing is queued
-// for a peer that can't be reached.
+// Sending end of a peer link: dials the peer, performs the handshake, sends keepalive pings and
+// reconnects with exponential backoff and jitter.
+//
+// All messages to the peer use this link, and only pongs come back on it. Nothing is queued while
+// the link is down.
 
 import { BytesReader, CodecError } from "../base/codec.ts";
 import type { NodeId, PartitionId } from "../base/ids.ts";
@@ -42,29 +44,32 @@ import {
 import { SendQueue } from "./send_queue.ts";
 import { LeastLately } from "./transit.ts";
 
-/** Only handshake frames and pongs come back on a link. */
+/** Read buffer size. Only handshake frames and pongs arrive on an outbound link. */
 const PONG_BUFFER_BYTES = 4096;
-/** Room in a frame beside the caller's bytes. */
+/** Allowance for frame overhead when checking a message's size. */
 const FRAME_SLACK_BYTES = 64;
-/** Twenty-five pings: a peer whose processor is busy answers some of them at once. */
+/**
+ * Window for the minimum round-trip time. It spans 25 pings, so even a busy peer responds promptly
+ * to some.
+ */
 const DISTANCE_WINDOW_MS = 5_000;
 
 export interface OutboundEvents {
   onUp(link: OutboundLink): void;
   onDown(link: OutboundLink, reason: string): void;
-  /** Something was queued; `flush()` is wanted at the end of the turn. */
+  /** Called when data is queued. The owner must call `flush()` at the end of the turn. */
   onDirty(link: OutboundLink): void;
-  /** Whether there is a link with a newer life of that node. */
+  /** Returns true if a newer incarnation of that node is already connected. */
   isOutlived(session: Session): boolean;
 }
 
-/** A link that is up: its connection, the peer's identity, and what waits to be written. */
+/** State of an established link. */
 interface Standing {
   readonly connection: Connection;
   readonly session: Session;
   readonly queue: SendQueue;
   readonly sinceMs: number;
-  /** When the last pong came; for the first one, when it may come. */
+  /** Time of the last pong, or the time at which the first pong is expected. */
   heardMs: number;
 }
 
@@ -75,12 +80,14 @@ export class OutboundLink {
   readonly #environment: TransportEnvironment;
   readonly #events: OutboundEvents;
   #standing: Standing | null = null;
-  /** The connection of an attempt under way, to be closed with the link. */
+  /** Connection whose handshake is in progress. `close` also closes it. */
   #attempting: Connection | null = null;
   #retry: TimerHandle | null = null;
   #backoffMs = BACKOFF_MS_MIN;
   #lastFailure = "";
-  /** Since when the peer refuses this node for a newer process with its identity; monotonic. */
+  /**
+   * Monotonic time since which the peer has rejected this process as superseded by a newer process.
+   */
   #outlivedSinceMs: number | undefined;
   /** The version that the next attempt proposes. */
   #version: number;
@@ -111,32 +118,32 @@ export class OutboundLink {
     return this.#standing !== null;
   }
 
-  /** Boot nonce of the process at the other end; undefined while the link is down. */
+  /** Boot nonce of the peer process, or undefined while the link is down. */
   get bootNonce(): number | undefined {
     return this.#standing?.session.bootNonce;
   }
 
-  /** Version of the protocol that this link speaks; null while it is down. */
+  /** Negotiated protocol version, or null while the link is down. */
   get version(): number | null {
     return this.#standing?.session.version ?? null;
   }
 
-  /** Bytes that wait to be written. */
+  /** Number of bytes queued or being written. */
   get queuedBytes(): number {
     return this.#standing?.queue.queuedBytes ?? 0;
   }
 
-  /** Round trip of the last answered ping; null before the first. */
+  /** Round-trip time of the last ping, or null before the first pong. */
   get roundTripMs(): number | null {
     return this.#roundTripMs;
   }
 
-  /** The least round trip of the last seconds: how far away the peer is, whatever held up single pings. */
+  /** Minimum recent round-trip time, which estimates network latency without queueing delay. */
   get distanceMs(): number | null {
     return this.#distanceMs;
   }
 
-  /** Raft messages dropped at the queue's bound since the start. */
+  /** Total number of Raft messages dropped because the queue was full. */
   get droppedCount(): number {
     return this.#droppedCount;
   }
@@ -147,7 +154,7 @@ export class OutboundLink {
 
   // --------------------------------------------------------------------------------------- sending
 
-  /** Queues a message; false if it was dropped. */
+  /** Queues a Raft message. Returns false if it was dropped. */
   sendRaft(group: PartitionId, message: Message): boolean {
     const standing = this.#standing;
     if (standing === null) return false;
@@ -171,7 +178,9 @@ export class OutboundLink {
     return true;
   }
 
-  /** Queues a datagram unless more than `queueBytesMax` would wait then. */
+  /**
+   * Queues a datagram. Returns false if the link is down or the queue would exceed `queueBytesMax`.
+   */
   sendDatagram(body: Uint8Array, queueBytesMax: number): boolean {
     if (body.length > PEER_FRAME_SIZE_BYTES_MAX) return false;
     const batch = this.#standing?.queue.batchFor(body.length, queueBytesMax);
@@ -181,7 +190,7 @@ export class OutboundLink {
     return true;
   }
 
-  /** Queues a request; `settle` runs exactly once, perhaps before this returns. */
+  /** Queues a request. `settle` is called exactly once, possibly before this returns. */
   request(
     sequence: number,
     body: Uint8Array,
@@ -212,10 +221,14 @@ export class OutboundLink {
     this.#markDirty();
   }
 
-  /** Answers a request of the incarnation `bootNonce`; false if the answer can't be sent. */
+  /**
+   * Queues the response to a request from incarnation `bootNonce`. Returns false if it cannot be
+   * sent.
+   */
   respond(bootNonce: number, sequence: number, status: number, body: Uint8Array): boolean {
     const standing = this.#standing;
-    // Another incarnation numbers its requests anew: the answer would go to the wrong request.
+    // A new incarnation restarts its sequence numbers, so the response could match the wrong
+    // request.
     if (standing === null || standing.session.bootNonce !== bootNonce) return false;
     const sizeBytes = RESPONSE_FIXED_BYTES + body.length;
     if (sizeBytes > PEER_FRAME_SIZE_BYTES_MAX) return false;
@@ -232,7 +245,9 @@ export class OutboundLink {
     this.#events.onDirty(this);
   }
 
-  /** Begins to write what is queued, unless a write is under way: then it goes with the next one. */
+  /**
+   * Starts writing the queued frames. If a write is in flight, they are written when it completes.
+   */
   flush(): void {
     this.#dirty = false;
     const standing = this.#standing;
@@ -256,11 +271,14 @@ export class OutboundLink {
 
   // ------------------------------------------------------------------------------------- keepalive
 
-  /** Called at each keepalive interval; `stalled` if this node itself did not run for a while. */
+  /**
+   * Sends a ping, or breaks the link if pongs have stopped. Called every keepalive interval.
+   * `stalled` means that this process was paused, which resets the timeout.
+   */
   keepAlive(nowMs: number, stalled: boolean): void {
     const standing = this.#standing;
     if (standing === null) return;
-    // No pong is on its way: the next one takes a whole round trip.
+    // No ping was sent during the pause, so allow a full round trip for the next pong.
     if (stalled) standing.heardMs = nowMs + (this.#distanceMs ?? 0);
     const silenceMs = nowMs - standing.heardMs;
     if (silenceMs > KEEPALIVE_SILENCE_MS * (this.#environment.patience?.() ?? 1)) {
@@ -296,7 +314,7 @@ export class OutboundLink {
   // ------------------------------------------------------------------------------------ connecting
 
   /**
-   * The peer has shown a sign of life: if this link waits to dial again, it does so now, this once at `address`.
+   * Skips the current backoff and dials `address` once. Call this when the peer is known to be up.
    */
   nudge(address: Address = this.address): void {
     if (this.#retry === null) return;
@@ -368,7 +386,11 @@ export class OutboundLink {
     this.#scheduleRetry(refused ? REFUSED_BACKOFF_MS : 0);
   }
 
-  /** Two processes that vote as one node can lose what was acknowledged: the older one ends. */
+  /**
+   * Terminates this process if the peer has reported it as superseded for `OUTLIVED_MS`. Two
+   * processes that vote as one node could lose acknowledged writes (invariant:
+   * newest-incarnation-wins).
+   */
   #endIfOutlived(cause: unknown): void {
     const isOlder = cause instanceof HandshakeError && cause.code === "outlived" && cause.isProven;
     if (!isOlder) {
@@ -391,7 +413,9 @@ export class OutboundLink {
     this.#retry = clock.setTimer(jitteredMs, () => this.#dial());
   }
 
-  /** Breaks a link that is up, for instance because the peer has restarted. */
+  /**
+   * Breaks an established link and schedules a reconnect, for example after the peer has restarted.
+   */
   breakLink(reason: string): void {
     if (this.#standing !== null) this.#break(this.#standing, reason);
   }
@@ -399,7 +423,7 @@ export class OutboundLink {
   #break(standing: Standing, reason: string): void {
     if (this.#standing !== standing) return;
     this.#standing = null;
-    // The peer may come back as a newer program.
+    // The peer may restart with a newer version.
     this.#version = versionsOf(this.#environment).newest;
     standing.connection.close();
     this.#log("warn", "peer link lost", { address: this.address, reason });
@@ -410,7 +434,7 @@ export class OutboundLink {
     this.#events.onDown(this, reason);
   }
 
-  /** Ends the link for good; nothing is reported. */
+  /** Closes the link permanently, without calling `onDown`. */
   close(): void {
     this.#closed = true;
     this.#retry?.cancel();

@@ -1,5 +1,5 @@
-// Bounds and times of the peer links, each with its reason; their relations are asserted at the end.
-// What is shared with other parts (frame and queue sizes) comes from src/base/limits.ts.
+// Limits and timeouts for peer links. The assertions at the end check the relations between them.
+// Frame and queue sizes that other modules also use are in `src/base/limits.ts`.
 
 import { assert } from "../base/assert.ts";
 import { Level, NEWEST_LEVEL } from "../base/levels.ts";
@@ -13,77 +13,92 @@ const KiB = 1024;
 const MiB = 1024 * KiB;
 
 /**
- * Versions of everything that crosses a peer link, from the oldest that is spoken to the newest. The newest
- * is also the feature level that a node announces (base/levels.ts): a link of version N says that both ends
- * know level N.
+ * Inclusive range of supported peer protocol versions. The newest version is also the feature level
+ * that a node announces (`base/levels.ts`), so a link with version N proves that both nodes support
+ * level N.
  */
 export interface ProtocolVersions {
   readonly oldest: number;
   readonly newest: number;
 }
 
-/** What this program speaks. Two nodes link by a version that both speak; if there is none, the refusal names both. */
+/**
+ * Versions that this binary supports. Two nodes use the newest version that they have in common.
+ */
 export const PEER_PROTOCOL_VERSIONS: ProtocolVersions = {
   oldest: Level.First,
   newest: NEWEST_LEVEL,
 };
 
-/** The longest round trip between nodes that link: by satellite, with some waiting on the way. */
+/** Maximum supported round-trip time, which allows for a satellite link with some queueing. */
 export const ROUND_TRIP_MS_MAX = 1_000;
-/** Longest wait for TCP to connect, which takes one round trip. */
+/** Timeout for a TCP connect, which takes one round trip. */
 export const DIAL_TIMEOUT_MS = ROUND_TRIP_MS_MAX;
-/** Longest wait for a dialler's first frame. It comes right after the connection, from any distance. */
+/** Timeout for the dialler's first frame. It follows the connect immediately at any latency. */
 export const HELLO_TIMEOUT_MS = 1_000;
-/** Longest wait for the whole handshake, on either side: two round trips, and as much again for a lost packet. */
+/** Timeout for the entire handshake: two round trips, doubled to allow for a lost packet. */
 export const HANDSHAKE_TIMEOUT_MS = 4 * ROUND_TRIP_MS_MAX;
-/** First pause after a failed or broken link; doubles up to the longest. */
+/** Initial reconnect delay. It doubles after each failure, up to `BACKOFF_MS_MAX`. */
 export const BACKOFF_MS_MIN = 20;
-/** Longest pause: a peer that comes back is dialled within this time. */
+/** Maximum reconnect delay. A peer that comes back is dialled within this time. */
 export const BACKOFF_MS_MAX = 1_000;
-/** Pause after a refusal, which only an operator or a bootstrap can mend. */
+/**
+ * Reconnect delay after a rejected handshake, which usually needs an operator or a bootstrap to
+ * fix.
+ */
 export const REFUSED_BACKOFF_MS = 1_000;
 /**
- * A node ends when a peer has refused it for this long because a newer process has its identity. The link of a process
- * that is gone stands for a second or two at most.
+ * Time for which a peer must report this process as superseded before it terminates. A dead
+ * process's link is closed after a second or two, so a stale link cannot trigger this.
  */
 export const OUTLIVED_MS = 5_000;
-/** A link that lived this long counts as good: the next pause is the shortest again. */
+/** Uptime after which a link is considered stable and the backoff is reset. */
 export const LINK_SETTLED_MS = 2_000;
 
-/** How often the dialler of a link pings. */
+/** Interval between the dialler's pings. */
 export const KEEPALIVE_INTERVAL_MS = 200;
-/** Silence after which a link counts as broken: a blackhole is noticed within one second. */
+/** Keepalive timeout. With the ping interval, a blackhole is detected within one second. */
 export const KEEPALIVE_SILENCE_MS = 800;
-/** A keepalive timer this late shows that the node itself did not run: its peers' silence means nothing then. */
+/**
+ * Timer delay that indicates a pause of this process. Silence during a pause is not the peer's
+ * fault.
+ */
 export const KEEPALIVE_STALL_MS = 300;
-/** Requests are given up this late at most, so that those whose deadlines lie close together cost one look. */
+/** Minimum delay between scans for expired requests, so that close deadlines share one scan. */
 export const REQUEST_SWEEP_MS = 20;
 
-/** Frames before the peer has proved that it knows the secret are small. */
+/** Maximum frame size before the peer has authenticated. */
 export const HANDSHAKE_FRAME_BYTES_MAX = 1 * KiB;
-/** Accepted connections that are still shaking hands; beyond it new ones are closed at once. */
+/** Maximum number of concurrent inbound handshakes. Further connections are closed immediately. */
 export const INBOUND_HANDSHAKES_MAX = 64;
-/** Accepted links; beyond it new ones are closed at once. A cluster has at most hundreds of nodes. */
+/**
+ * Maximum number of inbound links and calls. Further connections are closed immediately. A cluster
+ * has at most a few hundred nodes.
+ */
 export const INBOUND_LINKS_MAX = 1_024;
-/** Request or reply of one control call. */
+/** Maximum size of a control call's request or response. */
 export const CALL_SIZE_BYTES_MAX = 4 * MiB;
-/** Requests of one peer that run at a time; beyond it they are refused. */
+/** Maximum number of concurrent requests from one peer. Further requests are rejected. */
 export const INBOUND_REQUESTS_MAX = 10_000;
-/** Answers kept while the link to those who asked is down, and the longest of them. */
+/**
+ * Maximum number and size of responses that are buffered while the link to the requester is down.
+ */
 export const HELD_ANSWERS_MAX = 1_000;
 export const HELD_ANSWER_BYTES_MAX = 4 * KiB;
 
-/** A buffer of waiting frames this full takes no further frame: the next one opens another. */
+/** Size at which a send batch is closed and the next frame starts a new batch. */
 export const SEGMENT_BYTES = 256 * KiB;
-/** Emptied buffers kept for reuse by each link. */
+/** Number of empty batch buffers that each link keeps for reuse. */
 export const SPARE_SEGMENTS_MAX = 2;
-/** Raft messages gathered in one frame; a larger message has a frame of its own. */
+/** Target size of a frame of Raft messages. A larger message gets a separate frame. */
 export const RAFT_FRAME_BYTES = 128 * KiB;
-/** Datagram bytes that may wait for one peer: snapshots must not delay Raft messages by much. */
+/**
+ * Send queue size above which datagrams are dropped, so that snapshots do not delay Raft messages.
+ */
 export const DATAGRAM_QUEUE_BYTES_MAX = 2 * MiB;
-/** Size of the buffer that a link reads into. */
+/** Maximum size of an inbound link's read buffer. */
 export const RECEIVE_BUFFER_BYTES = 256 * KiB;
-/** Larger payloads get a buffer of their own, so that they are never moved. */
+/** Payload size above which a frame is read into a dedicated buffer, to avoid copying. */
 export const LARGE_PAYLOAD_BYTES = 64 * KiB;
 
 assert(

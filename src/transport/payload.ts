@@ -1,19 +1,19 @@
-// Fields of peer payloads that the general codec does not know: times and short names.
+// Codecs for timestamps and short names in peer payloads.
 
 import { assert } from "../base/assert.ts";
 import { type BytesReader, type BytesWriter, CodecError } from "../base/codec.ts";
 
-/** Longest name: a node id, a cluster id. */
+/** Maximum length of a node ID or cluster ID. */
 const NAME_LENGTH_MAX = 64;
 
-/** A time or duration in milliseconds: any finite f64. */
+/** Reads a time or duration in milliseconds. Throws `CodecError` unless it is finite. */
 export function readTime(reader: BytesReader): number {
   const value = reader.f64();
   if (!Number.isFinite(value)) throw new CodecError(`Cannot read a time: got ${value}`);
   return value;
 }
 
-/** Whether `name` may travel: printable ASCII, not too long; empty is allowed. */
+/** Returns true if `name` is printable ASCII within the length limit. It may be empty. */
 export function isName(name: string): boolean {
   return name.length <= NAME_LENGTH_MAX && /^[\x21-\x7e]*$/.test(name);
 }

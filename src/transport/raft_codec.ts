@@ -1,8 +1,8 @@
-// Raft messages on the wire: many messages of many groups in one frame, so that the heartbeats of all
-// groups to one peer travel together. Encodes straight into a link's buffer. Must never accept a message
-// that only a replica itself may produce. A snapshot travels as its metadata only.
+// Wire encoding of Raft messages. One frame carries messages from many groups, which coalesces
+// their heartbeats to a peer. Local message types are rejected in both directions, and a Snapshot
+// message carries only its metadata.
 //
-//   Raft frame: sender's wall clock f64, then messages to its end, each
+//   Raft frame: sender's wall clock f64, then messages until the end of the frame, each
 //     group u32 | type u8 | fields u16 | to f64 | from f64 | term f64
 //     | f64 for each of the bits 1 logTerm, 2 index, 4 commit, 8 vote, 16 rejectHint, 32 context
 //       of `fields` (absent means 0); bit 64 is `reject` itself
@@ -42,7 +42,10 @@ const MESSAGE_BYTES_MAX = 4 + 1 + 2 + 9 * 8;
 const ENTRIES_FIXED_BYTES = 4 + 4 + 8;
 const ENTRY_HEADER_BYTES = 8 + 1 + 4;
 
-/** Types that cross a link. Proposals do not: nodes forward requests, never raw entries. */
+/**
+ * Message types allowed on the wire. Propose is excluded, because nodes forward requests instead of
+ * entries.
+ */
 const IS_WIRE_TYPE: readonly boolean[] = Array.from(
   { length: MessageType.Quiesce + 1 },
   (_, type) => !isLocalType(type) && type !== MessageType.Propose,
@@ -72,7 +75,7 @@ function confStateBytes(confState: ConfState): number {
   return 4 * 2 + 8 * ids + 1;
 }
 
-/** Upper bound of the bytes that {@linkcode writeMessage} writes. */
+/** Returns an upper bound on the number of bytes that {@linkcode writeMessage} writes. */
 export function messageBytes({ entries, snapshot }: Message): number {
   let bytes = MESSAGE_BYTES_MAX;
   if (entries.length > 0) {
@@ -114,7 +117,7 @@ function writeSnapshotMetadata(writer: BytesWriter, metadata: SnapshotMetadata):
   writeConfState(writer, metadata.confState);
 }
 
-/** One received message and the group it is for. */
+/** A received message and its destination group. */
 export interface GroupMessage {
   readonly group: PartitionId;
   readonly message: Message;
@@ -126,7 +129,7 @@ export interface RaftFrame {
   readonly messages: readonly GroupMessage[];
 }
 
-/** Decodes a whole frame or throws CodecError. `owned` as in {@linkcode readMessage}. */
+/** Decodes an entire frame or throws `CodecError`. See {@linkcode readMessage} for `owned`. */
 export function readRaftFrame(payload: Uint8Array, owned: boolean): RaftFrame {
   const reader = new BytesReader(payload);
   const wallMs = readTime(reader);
@@ -136,9 +139,11 @@ export function readRaftFrame(payload: Uint8Array, owned: boolean): RaftFrame {
 }
 
 /**
- * Reads one message. Throws CodecError on bytes that no peer of this version sends. If the reader's bytes are
- * never overwritten (`owned`), the entries' data are views on them. Otherwise each message's data share one
- * buffer of exactly their size, because a log keeps them for long.
+ * Decodes one message. Throws `CodecError` if it is malformed.
+ *
+ * If the reader's buffer is never overwritten (`owned`), entry data aliases it. Otherwise the
+ * message's data is copied into one exactly sized buffer, because the log retains entries for a
+ * long time.
  */
 export function readMessage(reader: BytesReader, owned = false): GroupMessage {
   const group = reader.u32();

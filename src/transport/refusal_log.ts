@@ -1,16 +1,17 @@
-// Logs refused connections. The same refusal of the same machine is a warning once a minute only: a node with a
-// wrong secret, or a port scanner, comes back several times a second.
+// Rate-limited logging of rejected connections. Each host and reason code is logged as a warning at
+// most once per minute, because a node with the wrong secret or a port scanner may reconnect
+// frequently.
 
 import type { Address, Clock, Log } from "../platform/ports.ts";
 import type { RefusalCode } from "./handshake.ts";
 
 const REPEATED_AFTER_MS = 60_000;
-/** Machines and codes remembered; the oldest is forgotten first. */
+/** Maximum number of tracked host and code pairs. The oldest is evicted first. */
 const REMEMBERED_MAX = 64;
 
 interface Told {
   readonly atMs: number;
-  /** Refusals since then. */
+  /** Number of rejections since the last warning. */
   count: number;
 }
 
@@ -26,7 +27,7 @@ export class RefusalLog {
 
   refused(remote: Address, code: RefusalCode, reason: string): void {
     const nowMs = this.#clock.monotonicMs();
-    // The key leaves the reason out: the other side may choose its text.
+    // The key excludes the reason text, because the remote side can control it.
     const same = `${remote.replace(/:\d+$/, "")} ${code}`;
     const told = this.#told.get(same);
     if (told !== undefined && nowMs - told.atMs < REPEATED_AFTER_MS) {

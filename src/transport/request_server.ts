@@ -1,5 +1,8 @@
-// The answering end of forwarded requests: runs each at most once, refuses those that came too late, and
-// answers on this node's own link to the sender. While that link is down, answers wait for it.
+// Server side of request forwarding. It executes each request at most once and rejects expired
+// requests (invariant: forward-at-most-once).
+//
+// Responses are sent on this node's outbound link to the requester. Small responses are buffered
+// while that link is down.
 
 import { InvariantError } from "../base/assert.ts";
 import type { NodeId } from "../base/ids.ts";
@@ -9,20 +12,20 @@ import { HELD_ANSWER_BYTES_MAX, HELD_ANSWERS_MAX, INBOUND_REQUESTS_MAX } from ".
 import { reasonBytes, type RequestFrame, ResponseStatus } from "./requests.ts";
 
 /**
- * Which requests of one peer incarnation may still begin. A sender numbers its requests upwards and never
- * re-sends one, and its links succeed each other, so the highest number seen is enough.
+ * Duplicate detection for one incarnation of a peer. Tracking the highest sequence number is
+ * sufficient, because a sender increments it, never resends a request, and uses one link at a time.
  */
 class RequestGate {
   readonly bootNonce: number;
   #highestSequence = 0;
-  /** Requests that run now. */
+  /** Number of requests that are executing. */
   runningCount = 0;
 
   constructor(bootNonce: number) {
     this.bootNonce = bootNonce;
   }
 
-  /** True the first time only. */
+  /** Returns true if `sequence` is higher than every sequence number seen before. */
   admit(sequence: number): boolean {
     if (sequence <= this.#highestSequence) return false;
     this.#highestSequence = sequence;
@@ -30,15 +33,15 @@ class RequestGate {
   }
 }
 
-/** An answer that waits for the link to the asker. */
+/** A response that is waiting for the link to the requester. */
 interface HeldAnswer {
   readonly nodeId: NodeId;
-  /** After it the asker has given up. */
+  /** Time at which the requester stops waiting. */
   readonly deadlineMs: number;
   send(): boolean;
 }
 
-/** Sends an answer to the incarnation that asked; false if that is impossible. */
+/** Sends a response to the requesting incarnation. Returns false if it cannot be sent. */
 type Respond = (
   nodeId: NodeId,
   bootNonce: number,
@@ -64,7 +67,7 @@ export class RequestServer {
     this.#respond = respond;
   }
 
-  /** Runs a request that came with `budgetMs` left, or refuses it. */
+  /** Executes a request that has `budgetMs` remaining, or rejects it. */
   take(link: InboundLink, request: RequestFrame, budgetMs: number): void {
     const { nodeId, session: { bootNonce } } = link;
     const { sequence } = request;
@@ -112,7 +115,7 @@ export class RequestServer {
     if (this.#held.length < HELD_ANSWERS_MAX) this.#held.push(answer);
   }
 
-  /** The link to a peer is up again. */
+  /** Sends the buffered responses for a peer whose link is up again. */
   linkUp(nodeId: NodeId): void {
     if (this.#held.length === 0) return;
     const held = this.#held;
@@ -120,7 +123,10 @@ export class RequestServer {
     for (const answer of held) if (answer.nodeId === nodeId) answer.send();
   }
 
-  /** The gate of the peer's newest incarnation; nonces ascend. */
+  /**
+   * Returns the duplicate detector for the peer's newest incarnation, which has the highest boot
+   * nonce.
+   */
   #gateOf(nodeId: NodeId, bootNonce: number): RequestGate {
     const known = this.#gates.get(nodeId);
     if (known !== undefined && known.bootNonce >= bootNonce) return known;

@@ -1,5 +1,7 @@
-// Forwarded requests: their layouts, and the asking end, which knows exactly whether a byte of a request
-// was sent (RULES 13). Must never call a request unsent that may have reached the peer.
+// Client side of request forwarding, and the request and response encodings.
+//
+// It tracks whether any byte of a request may have been written. A request that may have reached
+// the peer is never reported as not sent (invariant: 503-means-not-applied).
 
 import { utf8Bytes, utf8TextOrUndefined } from "../base/bytes.ts";
 import { BytesReader } from "../base/codec.ts";
@@ -8,27 +10,27 @@ import type { FrameWriter } from "./frame_writer.ts";
 import { readTime } from "./payload.ts";
 import type { Batch } from "./send_queue.ts";
 
-/** How a request ended. */
+/** Outcome of a forwarded request. */
 export type CallResult =
   | { readonly kind: "answered"; readonly body: Uint8Array }
-  /** It certainly never began: no byte of it left this node, or the peer says that it refused it. */
+  /** Definitely not executed: no byte left this node, or the peer rejected it before starting. */
   | { readonly kind: "not-sent"; readonly reason: string }
-  /** It may have run, or may yet. */
+  /** Possibly executed, either already or in the future. */
   | { readonly kind: "unknown"; readonly reason: string };
 
-/** How a response begins. The numbers are protocol. */
+/** Status byte of a response. The numbers are part of the protocol. */
 export const ResponseStatus = {
-  /** The handler's answer follows. */
+  /** Success. The body is the handler's result. */
   Ok: 0,
-  /** The handler failed; whether it did something is unknown. A text follows. */
+  /** The handler failed and may have had an effect. The body is an error message. */
   Failed: 1,
-  /** The request was not begun. A text follows. */
+  /** The request was not started. The body is an error message. */
   Refused: 2,
 } as const;
 
-/** f64 sequence, f64 budget, f64 sender's monotonic clock; the body follows. */
+/** Size of a request header: f64 sequence, f64 budget and f64 sender's monotonic time. */
 export const REQUEST_FIXED_BYTES = 24;
-/** f64 sequence, u8 status; the body follows. */
+/** Size of a response header: f64 sequence and u8 status. */
 export const RESPONSE_FIXED_BYTES = 9;
 const REASON_LENGTH_MAX = 500;
 
@@ -36,7 +38,7 @@ export interface RequestFrame {
   readonly sequence: number;
   readonly budgetMs: number;
   readonly sentMonotonicMs: number;
-  /** A view on the payload. */
+  /** Request body, which aliases the frame's payload. */
   readonly body: Uint8Array;
 }
 
@@ -70,7 +72,7 @@ export function writeResponse(
   out.complete();
 }
 
-/** Reads a response; a body is copied unless its payload is `owned`. */
+/** Decodes a response. The body is copied unless the payload is `owned`. */
 export function readResponse(
   payload: Uint8Array,
   owned: boolean,
@@ -86,7 +88,7 @@ export function readResponse(
   return { sequence, result: { kind, reason: reasonText(body) } };
 }
 
-/** A reason as it travels. */
+/** Encodes an error message as UTF-8, truncated to `REASON_LENGTH_MAX` characters. */
 export function reasonBytes(text: string): Uint8Array {
   return utf8Bytes(text.slice(0, REASON_LENGTH_MAX));
 }
@@ -101,12 +103,12 @@ interface Outstanding {
   /** Length of its frame's payload. */
   readonly payloadBytes: number;
   readonly deadlineMs: number;
-  /** It may run twice: the asker rather asks again than waits for an answer that may be lost. */
+  /** Whether the request is safe to retry. If so, it fails as soon as its response may be lost. */
   readonly repeatable: boolean;
   readonly settle: (result: CallResult) => void;
 }
 
-/** Requests to one peer that wait for an answer. */
+/** Requests to one peer that are waiting for a response. */
 export class OutstandingRequests {
   readonly #bySequence = new Map<number, Outstanding>();
 
@@ -114,12 +116,14 @@ export class OutstandingRequests {
     return this.#bySequence.size;
   }
 
-  /** `frameOffset` is where the request stands in `batch`; `settle` runs exactly once. */
+  /** Registers a queued request. Its `settle` callback is called exactly once. */
   add(sequence: number, outstanding: Outstanding): void {
     this.#bySequence.set(sequence, outstanding);
   }
 
-  /** The peer answered. An answer that comes after the request was given up is ignored. */
+  /**
+   * Completes a request with the peer's response. A response to an abandoned request is ignored.
+   */
   answered(sequence: number, result: CallResult): void {
     const outstanding = this.#bySequence.get(sequence);
     if (outstanding === undefined) return;
@@ -128,8 +132,8 @@ export class OutstandingRequests {
   }
 
   /**
-   * Gives up requests past their deadline, and returns the earliest deadline of the others; infinite without any. What
-   * has not begun to be sent never will be.
+   * Fails expired requests, and withdraws any that are still queued so that they are never sent.
+   * Returns the earliest remaining deadline, or `Infinity`.
    */
   expire(nowMs: number): number {
     let earliestMs = Infinity;
@@ -146,7 +150,10 @@ export class OutstandingRequests {
     return earliestMs;
   }
 
-  /** The link that answers come by is gone, and answers with it. */
+  /**
+   * Fails the repeatable requests that were already sent, because the inbound link that carries
+   * their responses has closed.
+   */
   answersLost(reason: string): void {
     for (const [sequence, outstanding] of this.#bySequence) {
       if (!outstanding.repeatable || !outstanding.batch.begun) continue;
@@ -155,7 +162,7 @@ export class OutstandingRequests {
     }
   }
 
-  /** The link is gone, and with it everything that was queued on it. */
+  /** Fails all requests after the outbound link and its queue are lost. */
   linkLost(reason: string): void {
     const all = [...this.#bySequence.values()];
     this.#bySequence.clear();

@@ -1,6 +1,7 @@
-// Frames waiting to be written to one peer, bounded in bytes. Everything queued while a write is in
-// flight goes out as the next one. Must keep apart what has begun to be sent and what has not: only the
-// latter may ever be called "not sent" (RULES 13).
+// Bounded send queue for one peer. Frames queued during a write are coalesced into the next write.
+//
+// Each batch records whether its write has started. Only requests in a batch that has not started
+// may be reported as not sent (invariant: 503-means-not-applied).
 
 import { assert } from "../base/assert.ts";
 import { FRAME_HEADER_BYTES, FrameType } from "./frame.ts";
@@ -9,21 +10,21 @@ import { SEGMENT_BYTES, SPARE_SEGMENTS_MAX } from "./parameters.ts";
 
 /** Payload of a ping: the sender's monotonic and wall clock, both f64 in milliseconds. */
 const PING_BYTES = 16;
-/** Every batch begins with room for a ping, so that a ping never waits for queued frames. */
+/** Space reserved at the start of each batch, so that a ping never waits behind queued frames. */
 const PING_FRAME_BYTES = FRAME_HEADER_BYTES + PING_BYTES;
 const NO_PING = new Uint8Array(PING_FRAME_BYTES);
 
-/** Frames that are handed to the network together. */
+/** Frames that are passed to the socket in one write. */
 export class Batch {
   readonly frames: FrameWriter;
-  /** Whether a byte of it may have left this node. */
+  /** Whether the write has started, so some bytes may have left this node. */
   begun = false;
 
   constructor(frames: FrameWriter) {
     this.frames = frames;
   }
 
-  /** Bytes queued in it. */
+  /** Size of the queued frames. */
   get sizeBytes(): number {
     return this.frames.length - PING_FRAME_BYTES;
   }
@@ -31,10 +32,10 @@ export class Batch {
 
 export class SendQueue {
   readonly #limitBytes: number;
-  /** Batches that are not begun, oldest first; the last one takes further frames. */
+  /** Batches that have not started, oldest first. New frames are added to the last batch. */
   #waiting: Batch[] = [];
   #inFlight: Batch | null = null;
-  /** Bytes of all waiting batches but the last, and of the one in flight. */
+  /** Total size of the batch in flight and of all waiting batches except the last. */
   #closedBytes = 0;
   readonly #spare: FrameWriter[] = [];
   readonly #ping = new FrameWriter(PING_FRAME_BYTES);
@@ -43,7 +44,7 @@ export class SendQueue {
     this.#limitBytes = limitBytes;
   }
 
-  /** Bytes that wait or are being written. */
+  /** Number of bytes queued or being written. */
   get queuedBytes(): number {
     return this.#closedBytes + (this.#waiting.at(-1)?.sizeBytes ?? 0);
   }
@@ -53,8 +54,8 @@ export class SendQueue {
   }
 
   /**
-   * The batch to which a frame of about `sizeBytes` is to be added, or undefined if the bound does not
-   * allow it. `limitBytes` may set a lower bound for traffic of less importance.
+   * Returns the batch to which a frame of about `sizeBytes` must be added, or undefined if the
+   * queue is full. Low-priority traffic passes a lower `limitBytes`.
    */
   batchFor(sizeBytes: number, limitBytes: number = this.#limitBytes): Batch | undefined {
     if (this.queuedBytes + FRAME_HEADER_BYTES + sizeBytes > limitBytes) return undefined;
@@ -70,8 +71,8 @@ export class SendQueue {
   }
 
   /**
-   * Begins the next batch: the bytes to write, or undefined if there is nothing to send. `ping`, if
-   * given, goes first. The bytes stay untouched until `written()`.
+   * Starts the next batch and returns its bytes, preceded by `ping` if given. Returns undefined if
+   * there is nothing to send. The bytes stay valid until `written()` is called.
    */
   begin(ping?: { readonly monotonicMs: number; readonly wallMs: number }): Uint8Array | undefined {
     assert(this.#inFlight === null, "one write at a time");
@@ -90,7 +91,7 @@ export class SendQueue {
     return bytes;
   }
 
-  /** The batch in flight was taken by the network. */
+  /** Records that the write in flight has completed. */
   written(): void {
     const batch = this.#inFlight;
     assert(batch !== null, "nothing was in flight");

@@ -1,6 +1,7 @@
-// How long frames take, without a common clock: the least of the last seconds stands for an undelayed passage.
+// Estimates one-way queueing delay without synchronized clocks, using the windowed minimum of
+// recent samples as the baseline.
 
-/** The least of what was noted in the last one to two windows. */
+/** Minimum of the samples from the last one to two windows. */
 export class LeastLately {
   readonly #windowMs: number;
   #windowStartMs = -Infinity;
@@ -11,7 +12,7 @@ export class LeastLately {
     this.#windowMs = windowMs;
   }
 
-  /** Notes `value` and returns the least. */
+  /** Adds a sample and returns the current minimum. */
   note(value: number, nowMs: number): number {
     if (nowMs - this.#windowStartMs > this.#windowMs) {
       this.#previousLeast = this.#least;
@@ -24,19 +25,19 @@ export class LeastLately {
 }
 
 /**
- * Short, because clocks that go at different speeds drift apart meanwhile; a link without a sign of life is closed before
- * it ends anyway.
+ * Baseline window. It is short to limit the effect of clock drift, but longer than the default
+ * keepalive timeout, after which a silent link is closed anyway.
  */
 const TRANSIT_WINDOW_MS = 1_000;
 
 /**
- * How much longer a frame was under way than the fastest one of the last seconds: by the difference between the
- * receiver's and the sender's clock.
+ * Estimates how much longer a frame took than the fastest recent frame. The offset between the
+ * sender's and receiver's clocks cancels out.
  */
 export class TransitEstimate {
   readonly #differences = new LeastLately(TRANSIT_WINDOW_MS);
 
-  /** Notes a passage and returns its lateness in milliseconds, never negative. */
+  /** Adds a sample and returns its non-negative extra delay in milliseconds. */
   latenessMs(sentMs: number, receivedMs: number): number {
     const differenceMs = receivedMs - sentMs;
     return differenceMs - this.#differences.note(differenceMs, receivedMs);

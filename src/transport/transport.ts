@@ -1,6 +1,8 @@
-// All peer links of a node: one dialled to each peer to speak on, one accepted from each to listen on.
-// Owns which peers may link, at-most-once execution of forwarded requests, and keepalive. Must never let
-// what one peer sends harm the link of another.
+// Peer transport: a full mesh of one-way TCP links. A node dials one link to each peer for sending,
+// and accepts one link from each peer for receiving.
+//
+// Links carry Raft messages, forwarded requests and datagrams. This class manages the links, their
+// keepalives and request deadlines. Malformed input from one peer closes only that peer's link.
 
 import { assert } from "../base/assert.ts";
 import type { NodeId, PartitionId } from "../base/ids.ts";
@@ -44,10 +46,10 @@ interface Peer {
   readonly address: Address;
 }
 
-/** One peer as operators see it. */
+/** Link statistics for one peer, for operators. */
 export interface PeerStatus extends Peer {
   readonly outboundUp: boolean;
-  /** Version of the protocol on the link that this node dialled; null while it is down. */
+  /** Protocol version of the outbound link, or null while it is down. */
   readonly version: number | null;
   readonly queuedBytes: number;
   readonly writtenBytes: number;
@@ -55,7 +57,7 @@ export interface PeerStatus extends Peer {
   /** Raft messages dropped because the queue was full. */
   readonly droppedMessages: number;
   readonly roundTripMs: number | null;
-  /** The least round trip of the last seconds. */
+  /** Minimum recent round-trip time. */
   readonly distanceMs: number | null;
   /** The peer's wall clock minus this node's. */
   readonly wallOffsetMs: number | null;
@@ -75,7 +77,7 @@ export class Transport {
   #dirty: OutboundLink[] = [];
   #keepAliveTimer: TimerHandle | null = null;
   #sweepTimer: TimerHandle | null = null;
-  /** The deadline that the sweep waits for; infinite if none is due. */
+  /** Deadline for which the sweep timer is set, or `Infinity`. */
   #sweepDueMs = Infinity;
   #listener: Listener | null = null;
   #nextSequence = 1;
@@ -93,7 +95,7 @@ export class Transport {
     });
   }
 
-  /** Listens; resolves with the bound address, rejects if the address can't be bound. */
+  /** Starts listening and resolves to the bound address. Rejects if the address cannot be bound. */
   async start(address: Address): Promise<Address> {
     const listener = await this.#environment.network.listen(address, (connection) => {
       this.#accept(connection);
@@ -104,7 +106,10 @@ export class Transport {
     return listener.address;
   }
 
-  /** Closes everything. Requests under way end as RULES 13 says; no handler is called any more. */
+  /**
+   * Closes all connections and stops calling handlers. Pending requests fail as not sent or unknown
+   * (invariant: 503-means-not-applied).
+   */
   stop(): void {
     if (this.#stopped) return;
     this.#stopped = true;
@@ -117,7 +122,10 @@ export class Transport {
     for (const connection of this.#calls) connection.close();
   }
 
-  /** Says which peers to dial; others are no longer dialled. The node itself may be in the list. */
+  /**
+   * Sets the peers to dial and closes the outbound links to all others. The list may include this
+   * node.
+   */
   setPeers(peers: readonly Peer[]): void {
     if (this.#stopped) return;
     const wanted = new Map(peers.map((peer) => [peer.nodeId, peer.address]));
@@ -137,14 +145,14 @@ export class Transport {
   }
 
   /**
-   * The peer is said to be at `address`, whatever `setPeers` was told: a link that is down is dialled there, once.
-   * The handshake makes sure that it is the peer that answers.
+   * Dials a disconnected peer once at `address`, which may differ from its configured address. The
+   * handshake verifies the peer's identity.
    */
   seenAt(nodeId: NodeId, address: Address): void {
     this.#outbound.get(nodeId)?.nudge(address);
   }
 
-  /** `requiredVersion` has risen: ends links of an older version, which the peers can't open again. */
+  /** Closes links whose protocol version is below `requiredVersion`. Call this after raising it. */
   refuseOlder(): void {
     const { oldest } = versionsOf(this.#environment);
     const reason = `this cluster needs peer protocol version ${oldest}`;
@@ -158,15 +166,21 @@ export class Transport {
 
   // --------------------------------------------------------------------------------------- sending
 
-  /** Queues a Raft message. False if it was certainly not sent: no link, or its queue is full. */
+  /**
+   * Queues a Raft message. Returns false if it was dropped because the link is down or its queue is
+   * full.
+   */
   sendRaft(to: NodeId, group: PartitionId, message: Message): boolean {
     return this.#outbound.get(to)?.sendRaft(group, message) ?? false;
   }
 
   /**
-   * Runs `body` at the peer, at most once. Resolves within about `budgetMs`, never rejects. "not-sent"
-   * is certain: no byte of it left this node, or the peer says that it did not begin. `repeatable`: the caller may ask
-   * again, and is told at once when the answer may have been lost.
+   * Forwards a request that the peer executes at most once. Resolves within about `budgetMs` and
+   * never rejects.
+   *
+   * A "not-sent" result guarantees that the request was not executed. If `repeatable` is true, the
+   * request fails as unknown as soon as its response may have been lost, so that the caller can
+   * retry early.
    */
   request(
     to: NodeId,
@@ -182,15 +196,15 @@ export class Transport {
     });
   }
 
-  /** Queues bytes that may get lost; false without a link, or if too much waits already. */
+  /** Queues a best-effort datagram. Returns false if the link is down or its queue is too full. */
   sendDatagram(to: NodeId, body: Uint8Array): boolean {
     return this.#outbound.get(to)?.sendDatagram(body, DATAGRAM_QUEUE_BYTES_MAX) ?? false;
   }
 
   /**
-   * Calls the node that listens at `address`, whether it is in a cluster or not. Rejects with the reason if
-   * the node can't be reached, refuses, or does not answer within `timeoutMs`; the call may have been handled
-   * then. `onVersion` is told the newest version of the protocol that both sides speak.
+   * Makes a control call to the node at `address`, which need not be in a cluster. Rejects if the
+   * node is unreachable, rejects the call or does not respond within `timeoutMs`. The node may
+   * still have handled the call. `onVersion` receives the negotiated protocol version.
    */
   callAddress(
     address: Address,
@@ -201,7 +215,7 @@ export class Transport {
     return callAddress(this.#environment, address, body, timeoutMs, onVersion);
   }
 
-  /** End of a turn: hands what was queued to the network. */
+  /** Writes all queued frames. Call this at the end of a turn. */
   flush(): void {
     const dirty = this.#dirty;
     this.#dirty = [];
@@ -210,32 +224,32 @@ export class Transport {
 
   // ---------------------------------------------------------------------------------------- status
 
-  /** Whether something can be sent to the peer now. */
+  /** Returns true if the outbound link to the peer is up. */
   isUp(nodeId: NodeId): boolean {
     return this.#outbound.get(nodeId)?.isUp ?? false;
   }
 
-  /** Whether the peer has a link to us. */
+  /** Returns true if the inbound link from the peer is up. */
   isHeard(nodeId: NodeId): boolean {
     return this.#inbound.has(nodeId);
   }
 
-  /** Whether there is a link with the peer, in either direction. */
+  /** Returns true if a link to or from the peer is up. */
   isConnected(nodeId: NodeId): boolean {
     return this.isUp(nodeId) || this.isHeard(nodeId);
   }
 
-  /** Newest version of the protocol that this node and the peer both speak; undefined without a link to it. */
+  /** Returns the negotiated protocol version, or undefined if the outbound link is down. */
   versionOf(nodeId: NodeId): number | undefined {
     return this.#outbound.get(nodeId)?.version ?? undefined;
   }
 
-  /** The least round trip to the peer in the last seconds; 0 if it is not known. */
+  /** Returns the minimum recent round-trip time to the peer, or 0 if unknown. */
   distanceMs(nodeId: NodeId): number {
     return this.#outbound.get(nodeId)?.distanceMs ?? 0;
   }
 
-  /** Every peer, for operators. */
+  /** Returns link statistics for every peer. */
   status(): PeerStatus[] {
     return Array.from(this.#outbound.values(), (link) => {
       const inbound = this.#inbound.get(link.nodeId);
@@ -313,7 +327,7 @@ export class Transport {
     link.run().catch((cause) => this.#environment.process.fatal("peer link failed", cause));
   }
 
-  /** Whether a newer process of that node has a link with this one, in either direction. */
+  /** Returns true if a newer incarnation of that node is connected in either direction. */
   #isOutlived({ nodeId, bootNonce }: Session): boolean {
     const inbound = this.#inbound.get(nodeId)?.session.bootNonce ?? 0;
     const outbound = this.#outbound.get(nodeId)?.bootNonce ?? 0;
@@ -328,7 +342,8 @@ export class Transport {
     }
   }
 
-  // -------------------------------------------------------------------------------------- arriving
+  // -------------------------------------------------------------------------------------
+  // receiving
 
   readonly #sink: InboundSink = {
     onRaftFrame: ({ nodeId }, { messages, wallMs }) => {
@@ -377,7 +392,10 @@ export class Transport {
     this.#guard(() => this.#handlers.onLinkDown(nodeId, direction, reason));
   }
 
-  /** A handler that throws although no peer's bytes are to blame has broken an invariant. */
+  /**
+   * Runs a link event handler. An exception is fatal, because it cannot be caused by a peer's
+   * input.
+   */
   #guard(call: () => void): void {
     if (this.#stopped) return;
     try {
@@ -402,7 +420,7 @@ export class Transport {
     });
   }
 
-  /** Gives up requests whose deadline has passed, as soon as the earliest of those under way has. */
+  /** Schedules a scan for expired requests at `deadlineMs`, unless an earlier scan is scheduled. */
   #scheduleSweep(deadlineMs: number): void {
     if (this.#stopped || deadlineMs >= this.#sweepDueMs) return;
     const { clock } = this.#environment;

@@ -1,6 +1,6 @@
-// The gossip's promises over 3 to 100 simulated nodes: news reaches all nodes in O(log n) rounds, the
-// dead are found, the living are not declared dead under message loss, and healed or restarted nodes
-// are believed to be alive again.
+// Tests SWIM gossip on 3 to 100 simulated nodes: updates reach all nodes in O(log n) rounds,
+// crashed nodes are detected, message loss causes no false positives, and reconnected or restarted
+// nodes are marked alive again.
 
 import { assert, assertEquals } from "@std/assert";
 import { GossipSimulation } from "./simulation.ts";
@@ -43,7 +43,8 @@ Deno.test("a dead node is declared dead by all, in rounds that grow with log n",
         200,
         () => others.every(({ gossip }) => gossip.statusOf(victim.nodeId) === "dead"),
       );
-      // A member's turn comes within n/(n-1) rounds on average; then the suspect's time must pass.
+      // Some member probes the node within about one round, and then the suspicion timeout must
+      // expire.
       assert(rounds <= 24 + 6 * logRounds(nodes), `${nodes} nodes, seed ${seed}: ${rounds} rounds`);
       assertEquals(simulation.falseDeaths, 0, `${nodes} nodes, seed ${seed}`);
     }

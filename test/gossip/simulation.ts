@@ -1,5 +1,5 @@
-// Many gossiping nodes under a virtual clock and a network that loses messages: what their beliefs come
-// to, in rounds. Drives the production core; nothing here knows how it works inside.
+// Simulates many nodes running the production `Gossip` class, with a virtual clock and a lossy
+// network. It measures convergence in protocol rounds through the public interface only.
 
 import type { LogIndex, NodeId } from "../../src/base/ids.ts";
 import {
@@ -30,7 +30,7 @@ export interface SimulatedNode {
   gossip: Gossip;
   boots: number;
   isUp: boolean;
-  /** Neither sends, receives nor runs. */
+  /** Whether the process is paused. A paused node does not send, receive or tick. */
   isPaused: boolean;
   newestEpoch: LogIndex;
 }
@@ -38,10 +38,10 @@ export interface SimulatedNode {
 export interface SimulationOptions {
   readonly nodes: number;
   readonly seed: number;
-  /** Share of messages that get lost, one by one. */
+  /** Probability that each message is dropped. */
   readonly loss?: number;
   readonly delayMs?: readonly [number, number];
-  /** The round trip that nodes know of. */
+  /** Round-trip time reported to the nodes. */
   readonly distanceMs?: number;
 }
 
@@ -53,7 +53,7 @@ export class GossipSimulation {
   #inFlight: { dueMs: number; from: NodeId; to: NodeId; bytes: Uint8Array }[] = [];
   nowMs = 0;
   sentCount = 0;
-  /** Live nodes that were declared dead, each time by each observer. */
+  /** Number of times that any node declared a live node dead. */
   falseDeaths = 0;
   falseSuspicions = 0;
 
@@ -63,7 +63,7 @@ export class GossipSimulation {
     for (let i = 0; i < options.nodes; i++) this.add(`node-${i}` as NodeId);
   }
 
-  /** A node comes up; who is a member is set for all, as the map would. */
+  /** Starts a node and updates every node's member list, as the cluster map would. */
   add(nodeId: NodeId): SimulatedNode {
     const node: SimulatedNode = {
       nodeId,
@@ -117,7 +117,7 @@ export class GossipSimulation {
     node.gossip.setFigures(epoch as LogIndex, load, this.nowMs);
   }
 
-  /** Nothing gets from `from` to `to` any more. */
+  /** Drops all further messages from `from` to `to`. */
   cut(from: SimulatedNode, to: SimulatedNode): void {
     this.#cut.add(`${from.nodeId}>${to.nodeId}`);
   }
@@ -137,7 +137,10 @@ export class GossipSimulation {
     return true;
   }
 
-  /** Lets time pass; returns the rounds until `done`, or Infinity if it did not come to that. */
+  /**
+   * Runs for up to `rounds` rounds. Returns the number of rounds until `done` was true, or
+   * `Infinity`.
+   */
   run(rounds: number, done: () => boolean = () => false): number {
     const startMs = this.nowMs;
     const endMs = startMs + rounds * PROBE_INTERVAL_MS;

@@ -1,4 +1,4 @@
-// The genesis record and the map that every node makes of it.
+// Tests the genesis record, the initial cluster map and the map's encoding.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { SLOT_COUNT } from "../../src/base/slot.ts";
@@ -102,7 +102,10 @@ Deno.test("initialMap() gives every group its first replicas, and the meta group
   }
 });
 
-/** The genesis map is part of the protocol: nodes of different versions compute it on their own. */
+/**
+ * The genesis map is part of the protocol, because nodes of different versions compute it
+ * independently.
+ */
 Deno.test("initialMap() places as it always did", () => {
   const map = clusterOf(5, 6);
   const placed = map.partitions.map((entry) =>

@@ -1,4 +1,4 @@
-// The hash of rendezvous scores: even, independent of order, and a logarithm that is exact enough.
+// Tests the stability and distribution of the rendezvous hash, and the accuracy of its logarithm.
 
 import { assert, assertEquals, assertLess, assertLessOrEqual } from "@std/assert";
 import { utf8Bytes } from "../../src/base/bytes.ts";
@@ -33,7 +33,7 @@ Deno.test("hashBytes() tells inputs of one bit apart, and no two of many alike",
     const hash = hashBytes(other);
     flipped += ones(base.high ^ hash.high) + ones(base.low ^ hash.low);
   }
-  // 64 bits each flip with probability 1/2; the mean of 248 trials strays by 0.26 (one sigma).
+  // Each of 64 bits flips with probability 1/2, so the mean of 248 trials has a sigma of 0.26.
   assertLess(Math.abs(flipped / (bytes.length * 8) - 32), 2);
 });
 
@@ -53,7 +53,7 @@ Deno.test("unitOfHash() is even over (0, 1)", () => {
       buckets[Math.floor(unit * 16)]++;
     }
   }
-  // 16000 draws over 16 buckets: 1000 each, sigma 31.
+  // With 16,000 draws over 16 buckets, each count has a mean of 1,000 and a sigma of 31.
   for (const count of buckets) assertLess(Math.abs(count - 1000), 155);
 });
 
@@ -75,7 +75,7 @@ Deno.test("score() is highest on each node in proportion to its weight", () => {
     const scores = weights.map((_, node) => layout.score(partition, node));
     wins[scores.indexOf(Math.max(...scores))]++;
   }
-  // Sigma of a count near 1000 of 8000 is 30, near 4000 it is 45.
+  // Over 8,000 draws, sigma is 30 for a count near 1,000 and 45 for a count near 4,000.
   weights.forEach((weight, i) => assertLess(Math.abs(wins[i] - 1000 * weight), 225));
 });
 

@@ -1,5 +1,5 @@
-// The leader's next step for every state a move can be in, and moves resumed by leaders with maps of
-// any age.
+// Tests the reconciler's next step in every state of a move, and moves that are resumed by leaders
+// with stale maps.
 
 import { assert, assertEquals, assertLessOrEqual } from "@std/assert";
 import fc from "fast-check";
@@ -28,7 +28,7 @@ function ref(replicaId: number): ReplicaRef {
   return { replicaId, nodeId: nodeId(replicaId) };
 }
 
-/** Replica n is on node n. */
+/** Creates a partition entry in which replica n is on node n. */
 function entryOf(change: Partial<PartitionEntry>): PartitionEntry {
   return {
     partition: 1,
@@ -98,7 +98,7 @@ function groupOf(conf: GroupConfiguration, situation: Situation = {}): GroupStat
   };
 }
 
-/** A step in few words: `+4 -2 ~1` promotes 4, removes 2, makes 1 a learner. */
+/** Formats a step. For example, `+4 -2 ~1` promotes 4, removes 2 and makes 1 a learner. */
 function words(step: IntentStep | null): string {
   if (step === null) return "nothing";
   if (step.kind === "transfer") return `transfer to ${step.to}`;
@@ -289,9 +289,9 @@ Deno.test("a replaced voter passes through learner, joint and final configuratio
 });
 
 /**
- * The heart of RULES 10 under failures: leaders change at any moment and see maps of any age, moves are
- * cancelled at any moment, records arrive late. The simulated cluster checks after every step that no
- * configuration names a replica which the map gives free for deletion, and that ids are never reused.
+ * Tests epoch fencing (invariant: map-is-desired-state) under random leader changes, stale maps,
+ * cancellations and delayed reports. After every step, the simulated cluster checks that no
+ * configuration contains a replica that the map allows to be deleted, and that no ID is reused.
  */
 Deno.test("no replica is given free while any leader may still bring it in", () => {
   const seed = testSeed();
@@ -339,7 +339,7 @@ function beginRandomMove(
   cluster.apply({ kind: "beginMove", partition, add, remove, replace: [], expected });
 }
 
-/** With fresh maps from here on, everything under way comes to its end. */
+/** Runs all groups with the current map until every move has completed. */
 function finish(cluster: SimulatedCluster, draw: (bound: number) => number): void {
   for (let round = 0; round < 200; round++) {
     let idle = true;
@@ -382,7 +382,7 @@ Deno.test("a move resumed after any number of steps ends as it would have", () =
       cluster.stepGroup(1, draw);
     }
     cluster.elect(1, draw);
-    // The plan of a new meta leader adds nothing to a move that is on.
+    // A new meta leader must not plan another move for a partition that already has one.
     const again = planMoves(cluster.map, cluster.status).steps;
     assertLessOrEqual(again.filter(({ command }) => command.partition === 1).length, 0);
     finish(cluster, draw);

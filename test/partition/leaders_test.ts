@@ -1,4 +1,4 @@
-// Leader balancing: one apart wherever replicas are, weights, drains, and peace when all is even.
+// Tests leader balancing, including weights, draining nodes and preferred zones.
 
 import { assert, assertEquals, assertLessOrEqual } from "@std/assert";
 import fc from "fast-check";
@@ -12,7 +12,7 @@ import {
 import { clusterOf, genesisMember, mustApply, nodeId, testSeed } from "./support.ts";
 import { drawFrom } from "./simulated_cluster.ts";
 
-/** Leaders after the transfers. */
+/** Returns the leaders after applying the planned transfers. */
 function carryOut(
   map: ClusterMap,
   leaders: ReadonlyMap<number, string>,

@@ -1,5 +1,5 @@
-// The meta group's state machine: every command's effect, refusals and repetitions, and the rule that a
-// replica is retired only on proof.
+// Tests the meta group's state machine: the effect, rejection and idempotence of each command, and
+// that a replica is retired only after a configuration proves its removal.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { decodeMap, encodeMap } from "../../src/partition/map_codec.ts";
@@ -52,7 +52,7 @@ function record(partition: number, change: Partial<RecordConfiguration>): Record
   };
 }
 
-/** The node of 1..4 that holds no replica of partition 1 in a cluster of four. */
+/** Returns the first member that has no replica of partition 1. */
 function spareNode(map: ClusterMap): string {
   const holders = map.partitions[1].replicas.map((ref) => ref.nodeId);
   return map.members.find((member) => !holders.includes(member.nodeId))!.nodeId;
@@ -116,7 +116,7 @@ Deno.test("a removed member's meta replica is retired once its group proves it o
   map = mustApply(map, { kind: "removeMember", nodeId: nodeId(4) });
   const removedEpoch = map.epoch;
   assertEquals(replicaFate(map, 0, 4), "keep");
-  // Proof from before the removal, then a configuration that still has the learner.
+  // Neither a configuration from before the removal nor one that still has the learner is proof.
   map = mustApply(map, record(0, { confIndex: 10, confEpoch: removedEpoch - 1 }));
   assertEquals(replicaFate(map, 0, 4), "keep");
   map = mustApply(map, record(0, { confIndex: 11, confEpoch: removedEpoch, learners: [4] }));
@@ -124,7 +124,7 @@ Deno.test("a removed member's meta replica is retired once its group proves it o
   map = mustApply(map, record(0, { confIndex: 12, confEpoch: removedEpoch }));
   assertEquals(replicaFate(map, 0, 4), "delete");
   assertEquals(map.partitions[0].retired.map((ref) => ref.replicaId), [4]);
-  // Back under a new replicaId: ids are never reused.
+  // The member rejoins under a new replica ID, because IDs are never reused.
   map = mustApply(map, add(4));
   assertEquals(map.partitions[0].learners, [{ replicaId: 5, nodeId: nodeId(4) }]);
 });
@@ -170,7 +170,7 @@ Deno.test("an old configuration never settles a later move", () => {
   map = mustApply(map, move(map, 1, { add: [nodeId(2)] }));
   map = mustApply(map, record(1, { confIndex: 8, voters: [1, 2], confEpoch: map.epoch }));
   map = mustApply(map, move(map, 1, { remove: [2] }));
-  // {1} was the configuration once, before replica 2 came.
+  // {1} was also the configuration before replica 2 was added.
   assertUnchanged(map, record(1, { confIndex: 2, voters: [1] }));
   assertEquals(replicaFate(map, 1, 2), "keep");
   map = mustApply(map, record(1, { confIndex: 9, voters: [1], confEpoch: map.epoch }));
@@ -184,7 +184,7 @@ Deno.test("a cancelled move settles only on a configuration made after the cance
   map = mustApply(map, { kind: "cancelMove", partition: 1, beganEpoch });
   const cancelEpoch = map.epoch;
   assertUnchanged(map, { kind: "cancelMove", partition: 1, beganEpoch });
-  // An older map's leader may yet promote: its configuration proves nothing.
+  // A leader with an older map may still promote, so this configuration proves nothing.
   map = mustApply(map, record(1, { confIndex: 5, confEpoch: beganEpoch }));
   assertEquals(map.partitions[1].move?.cancelEpoch, cancelEpoch);
   map = mustApply(map, record(1, { confIndex: 6, confEpoch: cancelEpoch, learners: [4] }));
@@ -204,7 +204,7 @@ Deno.test("a cancellation that comes after the promotion loses", () => {
   const promoted = mustApply(begun, record(1, { ...target, votersOutgoing: [1, 2, 3] }));
   assertRefused(promoted, cancel, "too-late");
 
-  // The meta group did not know yet: the configuration decides.
+  // If the meta group has not heard of the promotion yet, the group's configuration still wins.
   const done = mustApply(mustApply(begun, cancel), record(1, target));
   assertEquals(done.partitions[1].replicas.map((ref) => ref.replicaId), [1, 3, 4]);
   assertRefused(done, cancel, "no-such-move");

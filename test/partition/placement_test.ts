@@ -1,5 +1,5 @@
-// Placement: bounds on spread and on moves, priorities, labels and weights, on clusters that carry the
-// plans out step by step.
+// Tests replica placement on simulated clusters that execute plans step by step: balance, move
+// counts, priorities, failure domains and weights.
 
 import { assert, assertEquals, assertGreater, assertLessOrEqual } from "@std/assert";
 import fc from "fast-check";
@@ -17,7 +17,7 @@ import {
 import { clusterOf, genesisMember, memberDetails, mustApply, nodeId, testSeed } from "./support.ts";
 import { type Draw, drawFrom, SimulatedCluster } from "./simulated_cluster.ts";
 
-/** Carries plans out, `movesMax` at a time in random order, until nothing is left to do. */
+/** Executes plans with up to `movesMax` concurrent moves until the cluster converges. */
 function settle(cluster: SimulatedCluster, draw: Draw, movesMax = 4): void {
   const limits = {
     movesMax,
@@ -150,7 +150,7 @@ function drainOne(cluster: SimulatedCluster, pick: number): void {
   }
 }
 
-/** Kills a node for ever, unless that alone would stop a group now, or a move for ever. */
+/** Kills a node permanently, unless that would cost a group its quorum or block a move. */
 function killOne(cluster: SimulatedCluster, pick: number): void {
   const alive = cluster.map.members.filter((member) => !cluster.dead.has(member.nodeId));
   const { nodeId } = alive[pick % alive.length];
@@ -173,7 +173,7 @@ function damageOne(cluster: SimulatedCluster, pick: number): void {
   if (!survives) damaged.delete(replicaId);
 }
 
-/** A few random steps of plans and groups; every group must be able to commit throughout. */
+/** Runs random planner and group steps, and asserts that each stepped group keeps its quorum. */
 function runSome(cluster: SimulatedCluster, draw: Draw, count: number): void {
   for (let i = 0; i < count; i++) {
     if (draw(5) === 0) {
@@ -277,7 +277,7 @@ Deno.test("planMoves() gives nothing to a node whose disk is full, and takes not
   for (const { command } of [...repairs, ...joined]) {
     assert(command.kind === "beginMove" && !command.add.includes(nodeId(4)));
   }
-  // Its own damaged replica is made anew in its place all the same.
+  // A damaged replica on such a node is still replaced in place.
   const [{ replicaId }] = map.partitions[1].replicas;
   const holder = map.partitions[1].replicas[0].nodeId;
   const damaged = new Map([[1, new Set([replicaId])]]);
@@ -309,7 +309,7 @@ Deno.test("planMoves() touches no partition most of whose replicas lost acknowle
   assertEquals(steps.map(({ reason }) => reason), ["repair"]);
   const blocked = [{ partition: 1, reason: "most of its replicas lost acknowledged data" }];
   assertEquals(planMoves(map, damaged(first, second)), { steps: [], blocked });
-  // Also where a replacement had begun before the second one was known.
+  // The same applies if a replacement started before the second damaged replica was reported.
   const begun = mustApply(map, steps[0].command);
   assertEquals(planMoves(begun, damaged(first, second)).blocked, blocked);
   assertEquals(planMoves(begun, damaged(second)).blocked, blocked, "its data may be gone by now");
@@ -333,7 +333,7 @@ Deno.test("a dead member can be removed if the others are enough for the copies 
   const { steps, blocked } = planMoves(left, dead);
   assertEquals(blocked, []);
   assertEquals(steps.length, left.partitions.length, "each partition gives its replica there up");
-  // The others are needed.
+  // A live member cannot be drained, because it is needed.
   assert(drainObstacle(map, nodeId(2), dead)?.includes("n2"));
 });
 
@@ -360,7 +360,7 @@ Deno.test("a drain moves no replica but those on the node", () => {
   const held = cluster.loads().get(nodeId(3))!;
   assert(cluster.apply({ kind: "leaveMember", nodeId: nodeId(3) }));
   settle(cluster, drawFrom(11));
-  // A target may hold the partition already; evening that out takes a move more now and then.
+  // A destination may already have the partition, so rebalancing sometimes takes an extra move.
   assertLessOrEqual(cluster.added.length, held + 2);
 });
 

@@ -1,5 +1,5 @@
-// A model of a cluster that carries out plans: groups with their configurations, leaders that look at
-// maps of any age, learners that catch up when told. Checks after every step what must never happen.
+// Model of a cluster that executes placement plans. Groups have Raft configurations, leaders may
+// see stale maps, and learners catch up on demand. Safety invariants are checked after every step.
 
 import { assert, assertEquals } from "@std/assert";
 import {
@@ -21,7 +21,7 @@ import { contradictionIn } from "../../src/partition/map_codec.ts";
 /** Draws an integer in [0, bound). */
 export type Draw = (bound: number) => number;
 
-/** A seeded xorshift generator. */
+/** Returns a seeded xorshift generator. */
 export function drawFrom(seed: number): Draw {
   let state = (seed ^ 0x9e3779b9) | 1;
   return (bound) => {
@@ -32,7 +32,10 @@ export function drawFrom(seed: number): Draw {
   };
 }
 
-/** How etcd-raft applies changes: one is simple, several are joint with automatic leaving. */
+/**
+ * Applies changes as etcd-raft does: one change is simple, and several use joint consensus with
+ * automatic leaving.
+ */
 export function applyChanges(
   conf: GroupConfiguration,
   changes: readonly ConfigurationChange[],
@@ -71,7 +74,7 @@ export function applyChanges(
   };
 }
 
-/** Leaving a joint configuration; the epoch stays the one that entered it. */
+/** Leaves a joint configuration without changing its epoch. */
 export function leaveJoint(conf: GroupConfiguration): GroupConfiguration {
   return {
     ...conf,
@@ -91,14 +94,14 @@ interface Group {
 
 export class SimulatedCluster {
   map: ClusterMap;
-  /** Nodes that are gone for ever, and known to be. */
+  /** Nodes that have failed permanently and are reported as dead. */
   readonly dead = new Set<string>();
   readonly damaged = new Map<number, Set<number>>();
-  /** Replicas added to data partitions so far, and the nodes they went to. */
+  /** Replicas added to data partitions so far, with their nodes. */
   readonly added: { partition: number; nodeId: string }[] = [];
   #maps: ClusterMap[];
   readonly #groups: Group[];
-  /** partition/replicaId -> nodeId, for ever. */
+  /** Node of every replica ever allocated, keyed by "partition/replicaId". */
   readonly #identities = new Map<string, string>();
   #epoch: number;
 
@@ -130,7 +133,10 @@ export class SimulatedCluster {
     return this.#groups[partition].conf;
   }
 
-  /** Applies a meta command; refusals are fine, contradictions are not. */
+  /**
+   * Applies a meta command and asserts that the map stays consistent. Returns false if it is
+   * rejected.
+   */
   apply(command: MetaCommand): boolean {
     const before = this.map;
     const outcome = applyCommand(before, ++this.#epoch, command);
@@ -148,7 +154,7 @@ export class SimulatedCluster {
     return true;
   }
 
-  /** Whether the group can commit: a live majority of both halves of its configuration. */
+  /** Returns true if both halves of the group's configuration have a live majority. */
   hasQuorum(partition: number, alsoDead?: string): boolean {
     const { voters, votersOutgoing } = this.#groups[partition].conf;
     return [voters, votersOutgoing].every((half) =>
@@ -158,8 +164,8 @@ export class SimulatedCluster {
   }
 
   /**
-   * Whether the move of the partition, if there is one, ends with a live majority. If it does not and an addition
-   * votes already, it waits for the lost to come back: src/partition/MOVES.md, "A failure in the middle".
+   * Returns true unless the partition has a move whose target voters lack a live majority. Such a
+   * move blocks after promotion until the lost nodes return. See `src/partition/MOVES.md`.
    */
   canEndMove(partition: number, alsoDead?: string): boolean {
     const { replicas, move } = this.map.partitions[partition];
@@ -170,7 +176,7 @@ export class SimulatedCluster {
     return 2 * live.length > after.length;
   }
 
-  /** Lets a new leader be elected: any live voter, one of the incoming half if there are two. */
+  /** Elects a random live incoming voter. Returns false if the group has no quorum. */
   elect(partition: number, draw: Draw): boolean {
     const group = this.#groups[partition];
     const live = group.conf.voters.filter((id) => this.#votes(partition, id));
@@ -180,8 +186,8 @@ export class SimulatedCluster {
   }
 
   /**
-   * One step of one group's leader, which sees the map of `age` epochs ago. Returns what it did.
-   * Learners lag until `catchUp`.
+   * Runs one reconciler step on a group's leader, using the map from `age` versions ago, and
+   * returns the kind of step. Learners lag until `catchUp` is called.
    */
   stepGroup(partition: number, draw: Draw, age = 0): IntentStep["kind"] | null {
     const group = this.#groups[partition];
@@ -232,7 +238,7 @@ export class SimulatedCluster {
     }
   }
 
-  /** Replicas each member of the map holds in data partitions. */
+  /** Returns the number of data partition replicas on each member. */
   loads(): Map<string, number> {
     const loads = new Map(this.map.members.map((member) => [member.nodeId, 0]));
     for (const entry of this.map.partitions.slice(1)) {
@@ -253,7 +259,7 @@ export class SimulatedCluster {
       committedBefore: undefined,
       progress: new Map(ids.map((id) => [id, {
         matchIndex: group.lagging.has(id) ? 0 : 1_000_000,
-        // A damaged replica hears nothing of Raft, so nothing is heard of it.
+        // A damaged replica ignores Raft messages, so it appears inactive.
         recentActive: this.#votes(partition, id),
       }])),
     };
@@ -269,7 +275,7 @@ export class SimulatedCluster {
       !this.damaged.get(partition)?.has(replicaId);
   }
 
-  /** What holds at every moment. */
+  /** Asserts that no configured replica is deletable and that no replica ID is reused. */
   #check(): void {
     for (const entry of this.map.partitions) {
       this.#checkIdentities(entry);

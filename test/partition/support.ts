@@ -1,5 +1,5 @@
-// Small clusters for the tests of this folder: readable ids, a driver for the state machine, and the
-// seed of random tests.
+// Helpers for the partition tests: small clusters with readable IDs, and assertions on meta
+// commands.
 
 import { assert, assertEquals } from "@std/assert";
 import {
@@ -12,7 +12,7 @@ import {
 import type { MetaRefusal } from "../../src/partition/result.ts";
 import { contradictionIn } from "../../src/partition/map_codec.ts";
 
-/** Node n's id: its number in hex, padded. */
+/** Returns the ID of node n, which is n in zero-padded hex. */
 export function nodeId(n: number): string {
   return n.toString(16).padStart(32, "0");
 }
@@ -41,7 +41,7 @@ export function genesisMember(
   return { nodeId: nodeId(n), ...memberDetails(n, labels, weight) };
 }
 
-/** A new cluster of nodes 1..nodeCount. */
+/** Creates the initial map for nodes 1 to `nodeCount`. */
 export function clusterOf(
   nodeCount: number,
   partitionCount: number,
@@ -52,7 +52,9 @@ export function clusterOf(
   return initialMap({ level: 1, clusterId: CLUSTER_ID, replication, partitionCount, members });
 }
 
-/** Applies at the next index; fails the test unless it changed the map or had been applied before. */
+/**
+ * Applies a command at the next index and returns the new map. Fails if the command is rejected.
+ */
 export function mustApply(map: ClusterMap, command: MetaCommand): ClusterMap {
   const outcome = applyCommand(map, map.epoch + 1, command);
   assert(outcome.kind !== "refused", `refused: ${JSON.stringify({ command, outcome })}`);

@@ -1,4 +1,4 @@
-// When a batch is proposed, and how long it is held back at most.
+// Tests the adaptive batching policy: when a batch is proposed and how long it may linger.
 
 import { assert, assertEquals } from "@std/assert";
 import {
@@ -11,7 +11,7 @@ import {
   NEXT_ROUND_MS,
 } from "../../src/replica/batch_fill.ts";
 
-/** A fill that has seen `clients` clients wait together, and whose last batch was proposed just now. */
+/** Creates a policy that has just proposed a batch from `clients` concurrent clients. */
 function afterClients(clients: number): BatchFill {
   const fill = new BatchFill();
   fill.holdMs(clients, 0, 0);
@@ -19,7 +19,7 @@ function afterClients(clients: number): BatchFill {
   return fill;
 }
 
-/** What `fill` says after as many rounds of the event loop as it wants to see. */
+/** Calls `fill.holdMs` until it stops asking for another event loop iteration. */
 function holdMs(fill: BatchFill, queued: number, waiting: number, nowMs: number): number {
   for (;;) {
     const answer = fill.holdMs(queued, waiting, nowMs);
@@ -66,7 +66,7 @@ Deno.test("after many waits in vain whole batches come back, though one more cli
     for (let nowMs = 0; fill.holdMs(queued, 0, nowMs) > 0; nowMs++);
     fill.taken();
   };
-  /** One client after the other comes back; how many make a batch. */
+  /** Adds clients one at a time and returns the size at which the batch is proposed. */
   const batch = () => {
     let queued = 1;
     while (fill.holdMs(queued, 64 - queued, 0) > 0) queued++;
@@ -122,7 +122,9 @@ Deno.test("after a wait in vain one of a few clients may be missing for a while"
 
 Deno.test("clients that ask at their own pace are hardly waited for, those that come back are again", () => {
   const fill = afterClients(40);
-  /** One batch whose clients number 20, while 20 others ask before it has committed; how long that took. */
+  /**
+   * Returns the linger of a batch of 20 requests that arrive before the previous 20 have committed.
+   */
   const batch = (nowMs: number) => {
     let atMs = nowMs;
     for (let queued = 1; holdMs(fill, queued, queued <= 20 ? 20 : 0, atMs) > 0; atMs += 0.1) {

@@ -1,4 +1,4 @@
-// Which appends go at once, which wait, and that none that matters gets lost.
+// Tests that empty appends are delayed and piggybacked without losing the latest commit index.
 
 import { assertEquals } from "@std/assert";
 import { type Message, MessageType, newMessage } from "../../src/raft/mod.ts";

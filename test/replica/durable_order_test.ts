@@ -1,4 +1,4 @@
-// The core hears of its log orders in their order, however long one of them takes.
+// Tests that storage acknowledgements reach the Raft core in request order.
 
 import { assertEquals } from "@std/assert";
 import { type Message, MessageType, newMessage } from "../../src/raft/mod.ts";

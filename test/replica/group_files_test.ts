@@ -1,3 +1,5 @@
+// Tests the conversion of a group's recovered WAL state into a replica's initial state.
+
 import { assertEquals } from "@std/assert";
 import { recoveredReplica } from "../../src/node/hosting/recovered_replica.ts";
 import type { RecoveredGroup } from "../../src/wal/mod.ts";

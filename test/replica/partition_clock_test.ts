@@ -1,4 +1,5 @@
-// Partition time (RULES 18): a wrong wall clock neither rushes nor freezes it.
+// Tests that one wrong wall clock can neither advance nor freeze partition time (invariant:
+// partition-time).
 
 import { assertEquals } from "@std/assert";
 import type { Clock } from "../../src/platform/ports.ts";
@@ -7,7 +8,7 @@ import { PartitionClock } from "../../src/replica/partition_clock.ts";
 const DAY_MS = 86_400_000;
 const NOW_MS = 1_800_000_000_000;
 
-/** A clock whose monotonic time the test moves. */
+/** Fake clock whose monotonic time is set by the test. */
 class HandClock implements Clock {
   monotonic = 0;
   monotonicMs(): number {

@@ -1,12 +1,12 @@
-// When the groups of a node propose, and that they do so together: no group waits for long, whatever the
-// others and the log do.
+// Tests cross-group proposal batching: groups propose together, and no group is delayed for long by
+// other groups or by the WAL.
 
 import { assertEquals } from "@std/assert";
 import { COMMIT_MS_MAX } from "../../src/replica/batch_fill.ts";
 import { ProposalRounds, type RoundMember } from "../../src/replica/proposal_rounds.ts";
 import { Incarnation, Scheduler, SimClock } from "../sim/clock.ts";
 
-/** A log whose sync is under way until `end` is called. */
+/** Fake WAL whose sync is in flight until `end` is called. */
 class SlowLog {
   isSyncing = false;
   #callbacks: (() => void)[] = [];
@@ -16,13 +16,15 @@ class SlowLog {
     else callback();
   }
 
-  /** One sync has ended, and, as on a busy node, the next one begun. */
+  /**
+   * Completes the current sync. `isSyncing` stays set, as on a busy node that starts the next sync.
+   */
   end(): void {
     for (const callback of this.#callbacks.splice(0)) callback();
   }
 }
 
-/** A group that proposes what it has whenever it may. */
+/** Fake group that proposes its entire queue whenever it is allowed to. */
 class Group implements RoundMember {
   queued = 0;
   waiting = 0;
@@ -65,14 +67,14 @@ class Rig {
   readonly clock = new SimClock(new Incarnation(this.scheduler, "a"));
   readonly rounds = new ProposalRounds(this.clock);
   readonly log = new SlowLog();
-  /** The groups that join the turn under way. */
+  /** Groups scheduled for the current turn. */
   readonly joined = new Set<Group>();
 
   groups(count: number): Group[] {
     return Array.from({ length: count }, () => new Group(this));
   }
 
-  /** A turn of these groups and of all that they ask along. */
+  /** Runs a turn for these groups and any groups that join it. */
   turn(...groups: Group[]): void {
     for (const group of groups) this.joined.add(group);
     for (const group of this.joined) {
@@ -81,7 +83,7 @@ class Rig {
     }
   }
 
-  /** Lets time pass; what joins outside of a turn gets one. */
+  /** Advances time, running a turn every 0.25 ms. */
   async run(durationMs: number): Promise<void> {
     const endMs = this.scheduler.nowMs + durationMs;
     while (this.scheduler.nowMs < endMs) {

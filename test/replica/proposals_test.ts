@@ -1,4 +1,5 @@
-// The line between "definitely not applied" and "unknown", case by case (RULES 13).
+// Tests which proposal failures are "definitely not applied" and which are "unknown" (invariant:
+// 503-means-not-applied).
 
 import { assertEquals } from "@std/assert";
 import { type ProposalOutcome, Proposals } from "../../src/replica/proposals.ts";
@@ -6,7 +7,7 @@ import { decodeEnvelope, encodeChanges, encodeEnvelope, envelopesOf } from "../.
 
 const DATA = new Uint8Array(10);
 
-/** A queue with one proposal in it, and what became of that. */
+/** Creates a queue with one proposal, and an array that collects its outcome. */
 function withOne(deadlineMs = 1000) {
   const proposals = new Proposals<string>(100);
   const outcomes: ProposalOutcome<string>[] = [];
@@ -90,7 +91,7 @@ Deno.test("truncation alone proves nothing: an index proposed again keeps both w
   assertEquals(later, [{ kind: "none", reason: "superseded" }]);
 });
 
-/** Puts of keys that share an entry, by their deadlines. */
+/** Queues one batchable delete for each deadline. */
 function sharing(deadlines: readonly number[]) {
   const proposals = new Proposals<string>(10_000);
   const outcomes = deadlines.map(() => [] as ProposalOutcome<string>[]);
@@ -143,7 +144,7 @@ Deno.test("commands that are queued together are one proposal, and only those th
   assertEquals(proposals.queued, 3);
   assertEquals(outcomes[4], [{ kind: "none", reason: "overloaded" }]);
   const batch = proposals.take();
-  // An entry names a key once.
+  // A batched entry may contain each key only once.
   assertEquals(batch.map(({ parts }) => parts.map(({ first, count }) => [first, count])), [
     [[0, 2]],
     [[2, 1]],

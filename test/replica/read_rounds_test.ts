@@ -1,5 +1,5 @@
-// Groups that ask their followers together: how many joint rounds there are, who comes along, and that a
-// group without an answer keeps no other waiting.
+// Tests cross-group ReadIndex batching: the in-flight limit, invitations to join a round, and that
+// an unresponsive group does not block other groups.
 
 import { assertEquals } from "@std/assert";
 import type { RoundMember } from "../../src/replica/proposal_rounds.ts";
@@ -19,7 +19,7 @@ function rig() {
   return { scheduler, rounds, asked, member };
 }
 
-/** Begins as many rounds as may be in flight; returns what ends each. */
+/** Starts rounds until the in-flight limit is reached, and returns their completion callbacks. */
 function fillUp(rounds: ReadRounds, member: (name: string) => RoundMember): (() => void)[] {
   const ends: (() => void)[] = [];
   for (let over = rounds.begin(member("x")); over !== undefined; over = rounds.begin(member("y"))) {
@@ -42,7 +42,7 @@ Deno.test("three joint rounds are in flight; the end of one lets the next begin,
   const overA = rounds.begin(a)!;
   assertEquals(asked.includes("b"), true, "b is invited");
   const overB = rounds.begin(b)!;
-  // Both are one joint round: it is over when both are.
+  // Both groups share one round, which ends when both are done.
   asked.length = 0;
   rounds.want(a);
   overA();
@@ -62,7 +62,7 @@ Deno.test("a joint round without an answer counts no more after a while", async 
   await scheduler.runFor(2);
   assertEquals(asked.includes("late"), true);
   assertEquals(typeof rounds.begin(late), "function");
-  // Its late answer neither counts twice nor wakes another group.
+  // The late response neither frees a second slot nor wakes another group.
   rounds.leave(late);
   asked.length = 0;
   ends[0]();

@@ -1,5 +1,5 @@
-// Batched ReadIndex: a read is served by a round that began after it came, from a state that has reached
-// the round's index, and by nothing else.
+// Tests batched ReadIndex: a read is served only by a round that started after it arrived, and only
+// once the state has reached that round's index.
 
 import { assertEquals } from "@std/assert";
 import { type ReadOutcome, Reads } from "../../src/replica/reads.ts";
@@ -10,7 +10,9 @@ function reader(reads: Reads, deadlineMs = 10_000): ReadOutcome[] {
   return outcomes;
 }
 
-/** The context of a round that began, or 0 if none is due. Waits for no clients. */
+/**
+ * Starts a round without lingering and returns its context, or 0 if no round is needed or allowed.
+ */
 function round(reads: Reads, nowMs: number, over = () => {}): number {
   return reads.dueInMs(nowMs) === undefined ? 0 : reads.beginRound(nowMs, over);
 }
@@ -28,7 +30,7 @@ Deno.test("a round waits up to 1 ms for the clients of the previous one, and a l
   assertEquals(reads.dueInMs(1.5), 0);
   round(reads, 1.5);
   reader(reads);
-  // The round in flight is waited for, but not for long.
+  // The next round waits at most 4 ms for the round in flight.
   assertEquals(reads.dueInMs(2), 4);
   assertEquals(reads.dueInMs(6), 0);
 });
@@ -77,7 +79,7 @@ Deno.test("no more than three rounds are in flight, until one is late", () => {
   assertEquals(round(reads, 99), 0);
   const retry = round(reads, 100);
   assertEquals(retry > 0, true);
-  reads.confirmed(1, 1, 1); // late, but no less true
+  reads.confirmed(1, 1, 1); // a late confirmation is still valid
   assertEquals([...early, waiting], [["ready"], [], [], []]);
   reads.confirmed(retry, 1, 1);
   assertEquals(waiting, ["ready"]);
@@ -109,7 +111,7 @@ Deno.test("rounds that nobody answers stay bounded, and lose no read", () => {
     last = round(reads, nowMs) || last;
   }
   assertEquals(reads.pending, 50);
-  reads.confirmed(last - 15, 1, 1); // the oldest that is kept
+  reads.confirmed(last - 15, 1, 1); // the oldest retained round
   assertEquals(reads.pending, 0);
   assertEquals(outcomes.flat(), Array.from({ length: 50 }, () => "ready"));
 });

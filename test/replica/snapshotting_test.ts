@@ -1,9 +1,9 @@
-// When a snapshot is due.
+// Tests the log size threshold that triggers a snapshot.
 
 import { assertEquals } from "@std/assert";
 import { Snapshotting } from "../../src/replica/snapshotting.ts";
 
-/** Whether one is taken after so many bytes of log, if the last one had `sizeBytes`. */
+/** Returns true if `logBytes` of log trigger a snapshot when the last snapshot had `sizeBytes`. */
 function isTakenAfter(logBytes: number, sizeBytes: number | undefined): boolean {
   const point = (index: number) => ({ index }) as never;
   let taken = false;

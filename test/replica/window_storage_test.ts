@@ -1,4 +1,4 @@
-// What one group keeps of its log in memory, and for which followers.
+// Tests eviction from the in-memory log cache, and retention for followers that need a snapshot.
 
 import { assertEquals } from "@std/assert";
 import { EntryType } from "../../src/raft/mod.ts";
@@ -7,7 +7,7 @@ import { WindowStorage } from "../../src/replica/window_storage.ts";
 
 const FOLLOWER = 2;
 const ENTRY_BYTES = 840;
-/** What one entry counts, with its overhead. */
+/** Accounted size of one entry, including its overhead. */
 const HELD_BYTES = 1000;
 const LIMITS = { bytesMax: 10 * HELD_BYTES, helpingBytesMax: 100 * HELD_BYTES };
 const CONF_STATE = {
@@ -18,7 +18,7 @@ const CONF_STATE = {
   autoLeave: false,
 };
 
-/** A log that entries are appended and applied to, of a leader whose follower matches up to `match`. */
+/** Log cache of a leader with one follower, whose match index is `match`. */
 class Fixture {
   match: number | undefined = 0;
   wanted = 0;
@@ -47,7 +47,7 @@ class Fixture {
     this.#latest = { point: this.#point(index), sizeBytes: 1 };
   }
 
-  /** Entries up to `last` come and are applied, one at a time. */
+  /** Appends and applies entries one at a time, up to index `last`. */
   growTo(last: number): void {
     for (let index = this.storage.lastIndex() + 1; index <= last; index++) {
       const data = new Uint8Array(ENTRY_BYTES);
@@ -72,10 +72,10 @@ Deno.test("trim() keeps what follows a snapshot until the follower that was prom
   log.growTo(50);
   assertEquals(log.storage.snapshot(FOLLOWER), null);
   assertEquals(log.wanted, 1);
-  log.growTo(70); // it is being written
+  log.growTo(70); // while the snapshot is written
   log.snapshotAt(50);
   assertEquals(log.storage.snapshot(FOLLOWER)?.metadata.index, 50);
-  log.growTo(100); // it is being sent
+  log.growTo(100); // while the snapshot is sent
   assertEquals(log.storage.firstIndex(), 51);
   assertEquals(log.storage.term(50), 1);
   log.match = 50;

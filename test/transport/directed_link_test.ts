@@ -1,4 +1,5 @@
-// A directed link is one connection: what cuts it cuts everything that one node says to the other.
+// Tests that all traffic from one node to another uses a single connection, so that cutting it
+// creates a one-way partition.
 
 import { assert, assertEquals } from "@std/assert";
 import { DenoClock, DenoNetwork, DenoRandom, NodeDigest } from "../../src/platform/deno/mod.ts";
@@ -8,7 +9,7 @@ import { MemoryLog, TestBench } from "./harness.ts";
 import { Relay } from "./relay.ts";
 import { Incarnation } from "../sim/clock.ts";
 
-/** A pong frame, the only thing that flows back on a link. */
+/** Size of a pong frame, the only frame sent in a link's reverse direction. */
 const PONG_FRAME_BYTES = 20;
 
 Deno.test("what a node says crosses only the link that it dialled: cut, nothing crosses", async () => {

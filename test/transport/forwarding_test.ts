@@ -1,4 +1,5 @@
-// Forwarded requests: what may be called "not sent" and what "unknown" (RULES 13), and at most once (RULES 15).
+// Tests that forwarded requests execute at most once and are correctly classified as not sent or
+// unknown (invariants: 503-means-not-applied, forward-at-most-once).
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { concatBytes } from "../../src/base/bytes.ts";
@@ -16,7 +17,7 @@ import { TestBench, type TestNode } from "./harness.ts";
 
 const body = (...bytes: number[]) => new Uint8Array(bytes);
 
-/** Holds the writes of all connections that the node dials from now on until released. */
+/** Blocks writes on all connections that the node dials from now on, until `release` is called. */
 function holdWrites(node: TestNode): { release: () => void; held: () => number } {
   const waiting: (() => void)[] = [];
   let holding = true;

@@ -1,3 +1,5 @@
+// Tests frame encoding and decoding, and the bounded send queue.
+
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import fc from "fast-check";
 import { CodecError } from "../../src/base/codec.ts";
@@ -13,7 +15,7 @@ import { LARGE_PAYLOAD_BYTES } from "../../src/transport/parameters.ts";
 import { SendQueue } from "../../src/transport/send_queue.ts";
 import { SeededRandom } from "../sim/random.ts";
 
-/** Feeds `stream` in pieces of the sizes that `pieceBytes` gives; returns copies of all frames. */
+/** Feeds `stream` to the reader in pieces of `pieceBytes()` and returns copies of all frames. */
 function readFrames(reader: FrameReader, stream: Uint8Array, pieceBytes: () => number): Frame[] {
   const frames: Frame[] = [];
   let offset = 0;

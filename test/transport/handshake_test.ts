@@ -1,4 +1,4 @@
-// Which nodes may link to each other, and what the others are told.
+// Tests handshake authentication, version negotiation and the reasons reported for rejections.
 
 import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
@@ -7,7 +7,7 @@ import { FrameWriter } from "../../src/transport/frame_writer.ts";
 import type { ProtocolVersions } from "../../src/transport/parameters.ts";
 import { type NodeSettings, TestBench, type TestNode } from "./harness.ts";
 
-/** What a dialler and an acceptor log when node "b" is told to link to "a". */
+/** Asserts that node "b" cannot link to node "a", and returns the reason that each side logged. */
 async function refusal(dialler: NodeSettings, acceptor: NodeSettings) {
   const bench = new TestBench(1);
   const a = await bench.node("a", acceptor);
@@ -75,7 +75,7 @@ Deno.test("a node that is told its own address for another one's is refused by i
   assertStringIncludes(String(a.log.of("cannot link to peer")[0].fields.reason), "not b");
 });
 
-/** Sends raw frames to a fresh node and returns what it logged. */
+/** Sends raw frames to a new node and returns the rejection reason that it logged. */
 async function sendRaw(frames: (out: FrameWriter) => void): Promise<string> {
   const bench = new TestBench(5);
   const a = await bench.node("a");
@@ -108,7 +108,7 @@ Deno.test("another protocol version is refused by name, whatever follows it", as
   assertStringIncludes(reason, `${NEWEST_LEVEL}`);
 });
 
-/** The version by which a node says that it has linked. */
+/** Returns the protocol version of each link that the node has logged. */
 function linkedBy(node: TestNode): unknown[] {
   return node.log.of("peer link up").map(({ fields }) => fields.version);
 }
@@ -158,7 +158,7 @@ Deno.test("a peer that comes back as the next program is linked to by the newer 
 Deno.test("versions with nothing in common are refused by name on both sides", async () => {
   for (const [dialler, acceptor] of [[PREVIOUS, NEXT], [NEXT, PREVIOUS]]) {
     const { atDialler, atAcceptor } = await refusal({ protocol: dialler }, { protocol: acceptor });
-    // The acceptor saw the newest first, the dialler gave up at the oldest.
+    // The acceptor first logs the dialler's newest version. The dialler logs only its last attempt.
     assertStringIncludes(atAcceptor, `version ${dialler.newest}`);
     assertStringIncludes(atDialler, `version ${dialler.oldest}`);
     for (const text of [atDialler, atAcceptor]) {

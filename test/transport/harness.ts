@@ -1,4 +1,5 @@
-// Nodes that consist of a Transport only, on simulated clocks and network, recording what reaches them.
+// Test nodes that consist only of a `Transport` on a simulated clock and network, and record
+// everything that they receive.
 
 import { CodecError } from "../../src/base/codec.ts";
 import { NodeDigest } from "../../src/platform/deno/mod.ts";
@@ -15,7 +16,7 @@ export interface LogLine {
   readonly fields: Record<string, unknown>;
 }
 
-/** A log that keeps its lines. */
+/** Logger that stores its lines in memory. */
 export class MemoryLog implements Log {
   readonly lines: LogLine[] = [];
 
@@ -27,7 +28,7 @@ export class MemoryLog implements Log {
     return this;
   }
 
-  /** The lines whose message is `message`. */
+  /** Returns the lines with the given message. */
   of(message: string): LogLine[] {
     return this.lines.filter((line) => line.message === message);
   }
@@ -48,7 +49,7 @@ export interface ReceivedMessage {
   readonly wallMs: number;
 }
 
-/** A datagram that begins with it is malformed in the eyes of its handler. */
+/** First byte that makes the datagram handler throw `CodecError`. */
 export const BAD_DATAGRAM = 0xbd;
 
 export class TestNode {
@@ -62,7 +63,7 @@ export class TestNode {
   readonly raft: ReceivedMessage[] = [];
   readonly datagrams: { from: string; body: Uint8Array }[] = [];
   readonly events: string[] = [];
-  /** Bodies of requests that ran, first byte only. */
+  /** First byte of each executed request. */
   readonly ran: number[] = [];
   clusterId: string;
   onRequest: (body: Uint8Array, budgetMs: number) => Promise<Uint8Array> = (body) =>
@@ -131,7 +132,7 @@ export class TestNode {
     return this.transport.sendRaft(to, 7, message);
   }
 
-  /** The marks that came from a node. */
+  /** Returns the marks received from a node. */
   marksFrom(from: string): number[] {
     return this.raft.filter((got) => got.from === from).map((got) => got.message.commit);
   }
@@ -151,14 +152,14 @@ export class TestBench {
     this.network = new SimNetwork(this.scheduler, this.random, options);
   }
 
-  /** Starts a node; it dials no peer yet. */
+  /** Starts a node without any peers. */
   async node(name: string, settings: NodeSettings = {}): Promise<TestNode> {
     const node = new TestNode(this, name, settings);
     await this.scheduler.settle(node.transport.start(node.address));
     return node;
   }
 
-  /** Starts nodes and links each to each. */
+  /** Starts nodes and waits until they form a full mesh. */
   async cluster(...names: string[]): Promise<TestNode[]> {
     const nodes: TestNode[] = [];
     for (const name of names) nodes.push(await this.node(name));
@@ -172,7 +173,7 @@ export class TestBench {
     for (const node of nodes) node.transport.setPeers(peers);
   }
 
-  /** Waits until every node can speak to every other. */
+  /** Waits until all links between the nodes are up. */
   linked(nodes: readonly TestNode[]): Promise<void> {
     return this.scheduler.runUntil(
       "all links",

@@ -1,5 +1,5 @@
-// Bytes changed on the way, at random and with valid checksums: that costs the link they came on, with
-// one clear log line, and no other node notices.
+// Fuzz tests that corrupt bytes in transit, with and without valid checksums. Malformed input must
+// close only the affected link and log one line.
 
 import { assert, assertEquals } from "@std/assert";
 import type { Network } from "../../src/platform/ports.ts";
@@ -9,7 +9,9 @@ import { BAD_DATAGRAM, TestBench, type TestNode } from "./harness.ts";
 
 type Mutator = (bytes: Uint8Array) => boolean;
 
-/** Puts `mutate` between the node and all connections that it dials to `target`, once armed. */
+/**
+ * Intercepts the node's connections to `target`. Each call to `arm` applies `mutate` to one write.
+ */
 function tamper(
   node: TestNode,
   target: string,
@@ -38,7 +40,7 @@ function tamper(
   return state;
 }
 
-/** Flips some bits anywhere. */
+/** Returns a mutator that flips one to three random bits. */
 function flipBits(random: SeededRandom): Mutator {
   return (bytes) => {
     for (let flips = 1 + random.int(3); flips > 0; flips--) {
@@ -48,7 +50,9 @@ function flipBits(random: SeededRandom): Mutator {
   };
 }
 
-/** Changes the payload or type of the first frame and makes its header right again. */
+/**
+ * Returns a mutator that changes the first frame's payload or type and recomputes its checksums.
+ */
 function forge(random: SeededRandom): Mutator {
   return (bytes) => {
     const lengthBytes = new DataView(bytes.buffer).getUint32(0);
@@ -88,7 +92,7 @@ async function exercise(
     assert(c.sendMark("b", mark) && b.sendMark("a", mark) && a.sendMark("c", mark));
     await bench.scheduler.runFor(random.int(10));
   }
-  await bench.scheduler.runFor(100); // until the last break was noticed
+  await bench.scheduler.runFor(100); // until the last failure is detected
   await bench.linked(nodes);
   assert(a.sendMark("b", 1000));
   await bench.scheduler.runFor(50);
@@ -104,13 +108,13 @@ async function exercise(
 Deno.test("damaged bytes close their link with one log line each and never get through", async () => {
   for (let seed = 1; seed <= 15; seed++) {
     const { b, hits } = await exercise(seed, flipBits);
-    // A refusal that comes again within the minute is told quietly.
+    // A repeated rejection within one minute is logged at debug level.
     const warnings = b.log.lines.filter(({ level, message }) =>
       level === "warn" || message === "peer connection refused"
     );
     assertEquals(warnings.length, hits, `seed ${seed}: ${JSON.stringify(warnings)}`);
     for (const { message, fields } of warnings) {
-      // Some damage hits the handshake of the next connection.
+      // Some corruption affects the handshake of the next connection.
       if (message === "link from peer closed") assertEquals(fields.peer, "a");
       else assertEquals(message, "peer connection refused");
       assert(/damaged|oversized|flags/.test(String(fields.reason)), String(fields.reason));

@@ -1,3 +1,5 @@
+// Property tests for the wire encoding of Raft messages.
+
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import fc from "fast-check";
 import { type Entry, type Message, MessageType, newMessage } from "../../src/raft/mod.ts";
@@ -81,7 +83,7 @@ Deno.test("readRaftFrame() gives back what was encoded, and owns the data it mus
   fc.assert(fc.property(fc.array(groupMessage), wallMs, fc.boolean(), (messages, wall, owned) => {
     const payload = encode(messages, wall);
     const frame = readRaftFrame(payload, owned);
-    if (!owned) payload.fill(0xee); // as the next read would
+    if (!owned) payload.fill(0xee); // simulate the next read
     assertEquals(frame, { wallMs: wall, messages });
   }));
 });

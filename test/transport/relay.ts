@@ -1,5 +1,5 @@
-// A proxy for one directed link, over any Network: forwards bytes both ways, counts them, and can be cut
-// silently. It stands in the link by way of a node's dial override.
+// TCP proxy for one directed link, installed through a dial override. It forwards and counts bytes
+// in both directions, and can be turned into a blackhole.
 
 import type { Address, Connection, Network } from "../../src/platform/ports.ts";
 
@@ -10,7 +10,7 @@ export class Relay {
   #close: () => void = () => {};
   #cut = false;
   address: Address = "";
-  /** Bytes from the dialler, and from the acceptor. */
+  /** Bytes forwarded from the dialler. `backwardBytes` counts the other direction. */
   forwardBytes = 0;
   backwardBytes = 0;
 
@@ -26,7 +26,7 @@ export class Relay {
     return this;
   }
 
-  /** From now on nothing passes, and neither side is told. */
+  /** Drops all further traffic without closing the connections. */
   cut(): void {
     this.#cut = true;
   }
@@ -60,7 +60,7 @@ export class Relay {
         await to.write(buffer.slice(0, got));
       }
     } catch {
-      // Either side broke: the other is told by the close.
+      // One side failed. Closing both connections notifies the other side.
     }
     from.close();
     to.close();

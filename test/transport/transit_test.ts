@@ -1,3 +1,5 @@
+// Tests the estimation of one-way delay between nodes with unsynchronized clocks.
+
 import { assert, assertEquals } from "@std/assert";
 import { TransitEstimate } from "../../src/transport/transit.ts";
 

@@ -1,3 +1,6 @@
+// Tests the peer transport on a simulated network: delivery, reconnection, keepalive, queue limits
+// and control calls.
+
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { PEER_QUEUE_BYTES_MAX } from "../../src/base/limits.ts";
 import { MessageType, newMessage } from "../../src/raft/mod.ts";

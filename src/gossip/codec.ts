@@ -21,7 +21,7 @@ function writeNodeId(writer: BytesWriter, nodeId: NodeId): void {
 
 function readNodeId(reader: BytesReader): NodeId {
   const length = reader.u8();
-  if (length === 0) throw new CodecError("an empty node id");
+  if (length === 0) throw new CodecError("empty node ID");
   return reader.latin1(length) as NodeId;
 }
 
@@ -54,7 +54,9 @@ export function decodeEnvelope(bytes: Uint8Array): Envelope {
   if (reader.u8() !== GOSSIP_DATAGRAM) throw new CodecError("not a gossip datagram");
   const message = readMessage(reader);
   const count = reader.u8();
-  if (count > NEWS_PER_MESSAGE_MAX + 1) throw new CodecError(`${count} news in one datagram`);
+  if (count > NEWS_PER_MESSAGE_MAX + 1) {
+    throw new CodecError(`too many updates in one datagram: ${count}`);
+  }
   const news = Array.from({ length: count }, () => readNews(reader));
   reader.end();
   return { message, news };
@@ -71,14 +73,14 @@ function readMessage(reader: BytesReader): GossipMessage {
     case "pingReq":
       return { kind, sequence, target: readNodeId(reader) };
     case undefined:
-      throw new CodecError("an unknown kind of gossip");
+      throw new CodecError("unknown gossip message kind");
   }
 }
 
 function readNews(reader: BytesReader): News {
   const nodeId = readNodeId(reader);
   const status = STATUSES[reader.u8()];
-  if (status === undefined) throw new CodecError("an unknown status");
+  if (status === undefined) throw new CodecError("unknown member status");
   return {
     nodeId,
     status,

@@ -79,7 +79,10 @@ export class Gossip {
   #newestEpoch = 0 as LogIndex;
 
   constructor(options: GossipOptions) {
-    assert(Number.isSafeInteger(options.boots) && options.boots >= 0, "boots count starts");
+    assert(
+      Number.isSafeInteger(options.boots) && options.boots >= 0,
+      "boots must be a non-negative integer",
+    );
     this.#options = options;
     this.#own = {
       nodeId: options.nodeId,

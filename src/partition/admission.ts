@@ -25,7 +25,7 @@ export function drainObstacle(
   const mine = blocked.find(({ partition }) =>
     map.partitions[partition].replicas.some((ref) => ref.nodeId === nodeId)
   );
-  return mine && `partition ${mine.partition} could not leave it: ${mine.reason}`;
+  return mine && `partition ${mine.partition} cannot be moved off the node: ${mine.reason}`;
 }
 
 /**
@@ -44,7 +44,7 @@ export function moveObstacle(
     map.members.find((member) => member.nodeId === nodeId)?.name ?? nodeId;
   const isDown = (nodeId: NodeId) => status.down.has(nodeId) || status.dead.has(nodeId);
   const unreachable = command.add.find(isDown);
-  if (unreachable !== undefined) return `${nameOf(unreachable)} is out of reach`;
+  if (unreachable !== undefined) return `${nameOf(unreachable)} is unreachable`;
   const entry = map.partitions[command.partition];
   const isLive = (ref: ReplicaRef) =>
     !isDown(ref.nodeId) && !isDamaged(status, command.partition, ref.replicaId);

@@ -31,12 +31,15 @@ export function beginMove(map: ClusterMap, epoch: LogIndex, command: BeginMove):
   if (entry === undefined) return unknownPartition(command.partition);
   if (entry.move !== undefined) {
     if (isSameMove(entry, entry.move, command)) return UNCHANGED;
-    return refused("move-in-progress", `partition ${entry.partition} is being moved already`);
+    return refused(
+      "move-in-progress",
+      `partition ${entry.partition} already has a move in progress`,
+    );
   }
   if (!sameIds(idsOf(entry.replicas), command.expected)) {
     return refused(
       "stale",
-      `the voters of partition ${entry.partition} have changed since the plan`,
+      `the voters of partition ${entry.partition} have changed since the move was planned`,
     );
   }
   const wrong = refuseMembers(map, entry, command) ?? refuseReplicas(entry, command);
@@ -71,11 +74,11 @@ function refuseMembers(
     const member = memberOf(map, nodeId);
     if (member === undefined) return `node ${nodeId} is not a member`;
     if (member.state !== "active") {
-      return `${member.name} is ${member.state} and takes no new replicas`;
+      return `${member.name} is ${member.state} and accepts no new replicas`;
     }
     if (command.add.includes(nodeId, i + 1)) return `${member.name} is listed twice`;
     if (entry.replicas.some((ref) => ref.nodeId === nodeId)) {
-      return `${member.name} holds a voter of the partition; only a damaged one is replaced in place`;
+      return `${member.name} already has a voter of the partition; only a damaged replica can be replaced in place`;
     }
     if (isMeta(entry) && newestLearnerOn(entry, nodeId) === undefined) {
       return `${member.name} has no replica to promote`;
@@ -90,12 +93,12 @@ function refuseReplicas(entry: PartitionEntry, command: BeginMove): string | und
   const voters = new Set(idsOf(entry.replicas));
   const learners = new Set(idsOf(entry.learners));
   for (const replicaId of remove) {
-    if (!voters.has(replicaId)) return `replica ${replicaId} is not a settled voter`;
+    if (!voters.has(replicaId)) return `replica ${replicaId} is not a current voter`;
     if (replace.includes(replicaId)) return `replica ${replicaId} is both removed and replaced`;
   }
   for (const replicaId of replace) {
     if (!voters.has(replicaId) && !learners.has(replicaId)) {
-      return `replica ${replicaId} is not settled`;
+      return `replica ${replicaId} is not a current voter or learner`;
     }
     const newest = newestLearnerOn(entry, nodeOf(entry, replicaId));
     if (newest?.replicaId === replicaId && add.includes(newest.nodeId)) {
@@ -104,8 +107,10 @@ function refuseReplicas(entry: PartitionEntry, command: BeginMove): string | und
   }
   const count = voters.size + add.length - remove.length;
   const countMax = isMeta(entry) ? META_VOTERS_MAX : REPLICATION_MAX;
-  if (count < 1) return "it would remove the last copy";
-  if (count > countMax) return `it would make ${count} voters; the most is ${countMax}`;
+  if (count < 1) return "the move would remove the last replica";
+  if (count > countMax) {
+    return `the move would result in ${count} voters; the maximum is ${countMax}`;
+  }
   return undefined;
 }
 
@@ -169,7 +174,10 @@ export function cancelMove(map: ClusterMap, epoch: LogIndex, command: CancelMove
   }
   if (move.cancelEpoch !== undefined) return UNCHANGED;
   if (move.phase === "promoted") {
-    return refused("too-late", "the group has entered the new configuration; the move goes on");
+    return refused(
+      "too-late",
+      "the group has already entered the new configuration, so the move cannot be cancelled",
+    );
   }
   const next: PartitionEntry = { ...entry, move: { ...move, cancelEpoch: epoch } };
   return changed({ ...map, epoch, partitions: withEntry(map, next) });
@@ -196,7 +204,7 @@ export function recordConfiguration(
   if (stranger !== undefined || command.voters.length === 0) {
     return refused(
       "unexpected-configuration",
-      `partition ${entry.partition} reports replica ${stranger ?? "none"} as its own`,
+      `partition ${entry.partition} reported an unexpected replica: ${stranger ?? "none"}`,
     );
   }
   const next = settleDropping(

@@ -31,6 +31,8 @@ export function raiseLevel(map: ClusterMap, epoch: LogIndex, command: RaiseLevel
   if (level <= map.level) return UNCHANGED;
   const same = members.length === map.members.length &&
     map.members.every(({ nodeId }, i) => nodeId === members[i]);
-  if (!same) return refused("stale", "the members have changed since they were asked");
+  if (!same) {
+    return refused("stale", "the members have changed since their feature levels were checked");
+  }
   return changed({ ...map, epoch, level });
 }

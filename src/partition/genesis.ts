@@ -77,7 +77,7 @@ export function decodeGenesis(bytes: Uint8Array): Genesis {
     }),
   };
   fields.end();
-  if (genesis.members.length === 0) fields.fail("members", "there must be one at least");
+  if (genesis.members.length === 0) fields.fail("members", "at least one member is required");
   const wrong = contradictionInMembers(activeMembers(genesis));
   if (wrong !== undefined) fields.fail("members", wrong);
   return genesis;

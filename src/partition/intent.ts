@@ -143,15 +143,18 @@ export function nextStep(
   group: GroupStatus,
 ): IntentStep | null {
   const conf = group.configuration;
-  if (epoch < conf.confEpoch) return wait("the map here is older than the configuration");
-  if (group.busy) return wait("an earlier step is being carried out");
+  if (epoch < conf.confEpoch) return wait("the local map is older than the configuration");
+  if (group.busy) return wait("an earlier step is still in progress");
   if (conf.votersOutgoing.length > 0) {
-    return conf.autoLeave ? wait("the joint configuration is being left") : {
+    return conf.autoLeave ? wait("the group is leaving a joint configuration") : {
       kind: "leaveJoint",
       epoch,
     };
   }
-  assert(conf.learnersNext.length === 0, "only a joint configuration has learners to be");
+  assert(
+    conf.learnersNext.length === 0,
+    "learnersNext must be empty outside a joint configuration",
+  );
   const cancelling = isWithdrawable(entry.move, conf);
   const changes = learnerChanges(entry, conf, cancelling);
   if (changes.length > 0) return { kind: "change", changes, epoch };
@@ -161,7 +164,7 @@ export function nextStep(
   }
   if (entry.dropping.length > 0 || cancelling) return record(entry, conf);
   if (entry.move !== undefined) return moveStep(entry, entry.move, epoch, group);
-  if (!sameIds(conf.voters, entry.replicas)) return wait("the map does not explain the voters");
+  if (!sameIds(conf.voters, entry.replicas)) return wait("the voters do not match the map");
   return null;
 }
 
@@ -230,7 +233,7 @@ function moveStep(
     const heir = bestHeir(conf.voters.filter((id) => !leaving.includes(id)), group);
     if (heir !== undefined) return { kind: "transfer", to: heir };
     // No remaining voter can become leader, so promote the new replicas first and transfer later.
-    if (promoting.length === 0) return wait("no other voter can take the leadership over");
+    if (promoting.length === 0) return wait("no other voter can take over as leader");
     return guarded(entry, group, [...conf.voters, ...promoting.map((ref) => ref.replicaId)], {
       kind: "change",
       changes: promoting.map(promote),

@@ -49,7 +49,10 @@ export function newCore(
     random: (bound: number) => random.int(bound),
   });
   const { disableProposalForwarding, readOnly } = core.config;
-  assert(disableProposalForwarding, "the node routes by itself: the core forwards no proposal");
-  assert(readOnly === "safe", "no read rests on a clock");
+  assert(
+    disableProposalForwarding,
+    "proposal forwarding must be disabled, because the node routes requests",
+  );
+  assert(readOnly === "safe", "reads must not depend on clocks");
   return core;
 }

@@ -147,7 +147,7 @@ export class SharedGroupSnapshots implements GroupSnapshots {
     const stored = this.#store.find(this.#group, file.point.index);
     if (stored === undefined) {
       throw new Error(
-        `Cannot read snapshot ${file.point.index} of group ${this.#group}: it is gone`,
+        `Cannot read snapshot ${file.point.index} of group ${this.#group}: the file is no longer available`,
       );
     }
     return stored;

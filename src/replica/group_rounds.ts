@@ -68,7 +68,7 @@ export class GroupRounds<Result> {
       this.#proposals.appended(batch, result.term, result.index);
       this.#times.appended(result.index + batch.length - 1, nowMs);
     } else {
-      assert(result.kind === "dropped", "the node never forwards proposals through the core");
+      assert(result.kind === "dropped", "the core must not forward proposals");
       this.#proposals.refuse(batch, "overloaded");
     }
   }

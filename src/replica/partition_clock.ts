@@ -22,7 +22,7 @@ export class PartitionClock {
    * voters in the electing quorum, including this replica.
    */
   elected(stateTimeMs: number, quorumWallMs: readonly number[]): void {
-    assert(quorumWallMs.length > 0, "a leader was elected by a quorum");
+    assert(quorumWallMs.length > 0, "the electing quorum must not be empty");
     const lowestMs = Math.min(...quorumWallMs);
     this.#baseMs = Math.max(stateTimeMs, lowestMs);
     this.#sinceMs = this.#clock.monotonicMs();

@@ -303,7 +303,7 @@ export class Proposals<Result> {
       const index = firstIndex + i;
       const earlier = this.#waiting.get(index);
       if (earlier !== undefined) {
-        assert(earlier.term < term, "an index is proposed once a term");
+        assert(earlier.term < term, "an index must be proposed only once per term");
         this.#displaced.push({ index, waiter: earlier });
       }
       const waiter = new Waiter(term, batch[i]);
@@ -405,6 +405,6 @@ export class Proposals<Result> {
   /** Fails all proposals: queued proposals as not applied, and appended proposals as unknown. */
   stop(refusal: ProposalRefusal): void {
     this.refuse(this.take(), refusal);
-    this.#giveUp(() => true, "the replica ended before the entry committed");
+    this.#giveUp(() => true, "the replica stopped before the entry committed");
   }
 }

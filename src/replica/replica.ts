@@ -246,7 +246,7 @@ export class Replica<Result = unknown> {
   /** Handles a message from a peer. `wallMs` is the sender's wall clock. */
   step(message: Message, wallMs: number): void {
     if (this.#stopped) return;
-    assert(message.to === this.id, `message for ${message.to} came to ${this.id}`);
+    assert(message.to === this.id, `message for replica ${message.to} was delivered to ${this.id}`);
     if (message.type === MessageType.TimeoutNow && !this.serving) return;
     if (message.type === MessageType.VoteResponse && !message.reject) {
       const counts = this.#core.role !== Role.Leader;
@@ -493,7 +493,7 @@ export class Replica<Result = unknown> {
     const { softState, hardState } = ready;
     let changed = false;
     if (hardState !== null && hardState.term !== this.#term) {
-      assert(hardState.term > this.#term, "the durable term never runs back");
+      assert(hardState.term > this.#term, "the term must not decrease");
       this.#term = hardState.term;
       changed = true;
     }
@@ -535,7 +535,7 @@ export class Replica<Result = unknown> {
       return this.#options.log.append({ hardState, entries, snapshot: null }, deliver);
     }
     const file = this.#options.snapshots.find(snapshot.metadata.index);
-    assert(file !== undefined, "a snapshot's file is there before the core hears of it");
+    assert(file !== undefined, "the snapshot file must exist before the core restores it");
     this.#options.log.append(
       { hardState, entries, snapshot: file.point },
       () => this.#restoreFromSnapshot(file, this.#order.begin(message.responses)),
@@ -569,7 +569,7 @@ export class Replica<Result = unknown> {
         this.#applyConfChange(entry.index, change);
       }
       if (entry.index <= this.#appliedIndex) continue;
-      assert(entry.index === this.#appliedIndex + 1, "entries are applied without a gap");
+      assert(entry.index === this.#appliedIndex + 1, "entries must be applied without gaps");
       let result: Result | SharedResults<Result> | undefined;
       if (entry.type === EntryType.Normal && entry.data.length > 0) {
         result = this.machine.apply(
@@ -622,12 +622,12 @@ export class Replica<Result = unknown> {
    */
   receiveSnapshot(message: Message, wallMs: number): void {
     if (this.#stopped) return;
-    assert(message.snapshot !== null, "a snapshot message carries a snapshot");
+    assert(message.snapshot !== null, "a snapshot message must contain a snapshot");
     const { index, term } = message.snapshot.metadata;
     const inLog = this.#storage.term(index) === term;
     if (this.#awaitingSnapshot && inLog && index >= this.#appliedIndex) {
       const file = this.#options.snapshots.find(index);
-      assert(file !== undefined, "a snapshot's file is there before its message is taken");
+      assert(file !== undefined, "the snapshot file must exist before its message is handled");
       this.#load(file, () => this.#options.log.snapshotTaken(file.point));
     }
     this.step(message, wallMs);
@@ -646,7 +646,7 @@ export class Replica<Result = unknown> {
   #load(file: SnapshotFile, done: () => void): void {
     this.#loading.load(file, (isLast) => {
       const { index, term } = file.point;
-      assert(index >= this.#appliedIndex, "the applied index never runs back");
+      assert(index >= this.#appliedIndex, "the applied index must not decrease");
       this.#proposals.coveredBySnapshot(index);
       this.#appliedIndex = index;
       this.#appliedTerm = term;

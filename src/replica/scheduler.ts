@@ -91,7 +91,7 @@ export class Scheduler {
    * ticks. It saves one event loop iteration on each hop of a write.
    */
   gather(work: () => void): void {
-    assert(!this.#gathering, "work that is gathered never nests");
+    assert(!this.#gathering, "gather() must not be nested");
     this.#gathering = true;
     work();
     this.#gathering = false;

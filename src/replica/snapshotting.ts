@@ -95,7 +95,10 @@ export class Snapshotting {
   send(message: Message): void {
     const { snapshots, links, wake } = this.#options;
     const file = snapshots.latest;
-    assert(file !== undefined && message.snapshot !== null, "a snapshot was promised to the core");
+    assert(
+      file !== undefined && message.snapshot !== null,
+      "the snapshot offered to the core must exist",
+    );
     const snapshot = { ...message.snapshot, metadata: metadataOf(file.point) };
     links.sendSnapshot(message.to, file, { ...message, snapshot }).then((delivered) => {
       if (this.#replica.stopped()) return;

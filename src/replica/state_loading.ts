@@ -48,7 +48,10 @@ export class StateLoading {
   }
 
   hold(order: Message): void {
-    assert(this.#held !== undefined, "orders are held only while a state is loaded");
+    assert(
+      this.#held !== undefined,
+      "apply requests may be buffered only while a snapshot is pending",
+    );
     this.#held.push(order);
   }
 
@@ -69,7 +72,10 @@ export class StateLoading {
 
   /** Stops buffering and returns the buffered apply requests in order. */
   release(): readonly Message[] {
-    assert(this.#held !== undefined && this.#pending === 0, "the last state has been loaded");
+    assert(
+      this.#held !== undefined && this.#pending === 0,
+      "release() requires all loads to be complete",
+    );
     const released = this.#held;
     this.#held = undefined;
     return released;

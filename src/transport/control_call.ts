@@ -42,7 +42,9 @@ export async function callAddress(
   const { clock, network } = environment;
   let waitMs = 0;
   if (body.length > CALL_SIZE_BYTES_MAX) {
-    throw new Error(`Cannot call ${address}: ${body.length} bytes, at most ${CALL_SIZE_BYTES_MAX}`);
+    throw new Error(
+      `Cannot call ${address}: ${body.length} bytes exceed the limit of ${CALL_SIZE_BYTES_MAX}`,
+    );
   }
   let connection: Connection | undefined;
   let timer: TimerHandle | undefined;

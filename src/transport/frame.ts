@@ -151,7 +151,7 @@ export class FrameReader {
     const type = this.#buffer[start + 4];
     const flags = this.#buffer[start + 5];
     if (this.#view.getUint16(start + 6) !== headerCheck(lengthBytes, type, flags)) {
-      throw new CodecError("damaged frame header: its check does not match");
+      throw new CodecError("damaged frame header: checksum mismatch");
     }
     if (flags !== 0) throw new CodecError(`unknown frame flags ${flags}`);
     if (lengthBytes > this.payloadBytesMax) {

@@ -63,7 +63,7 @@ export class FrameWriter {
    * the receiver skips.
    */
   withdraw(offset: number, lengthBytes: number): void {
-    assert(offset !== this.#openAt, "an open frame can't be withdrawn");
+    assert(offset !== this.#openAt, "cannot withdraw an open frame");
     writeFrameHeader(this.payload.view(offset), FrameType.Void, lengthBytes);
   }
 

@@ -153,7 +153,7 @@ function checkVersion(version: number, { oldest, newest }: ProtocolVersions, who
   const known = oldest === newest ? `version ${newest}` : `versions ${oldest} to ${newest}`;
   throw new HandshakeError(
     "version",
-    `${who} speaks peer protocol version ${version}, this node ${known}`,
+    `${who} uses peer protocol version ${version}, but this node supports ${known}`,
   );
 }
 
@@ -259,7 +259,7 @@ export async function receiveFrame(connection: Connection, reader: FrameReader):
 function refusalOf(payload: Uint8Array, isProven: boolean): HandshakeError {
   const code = REFUSAL_CODES[payload[0]] ?? "malformed";
   const text = reasonText(payload.subarray(1));
-  return new HandshakeError(code, `refused by the peer (${code}): ${text}`, true, isProven);
+  return new HandshakeError(code, `rejected by the peer (${code}): ${text}`, true, isProven);
 }
 
 function encodeRefusal({ code, message }: HandshakeError): Uint8Array {
@@ -332,11 +332,14 @@ async function introduce(
   const { secret, digest } = environment;
   const expected = proofOf("acceptor", hello, introduction, secret, digest);
   if (!digest.equal(proof, expected)) {
-    throw new HandshakeError("secret", "the acceptor does not know our secret");
+    throw new HandshakeError("secret", "the acceptor does not have the same cluster secret");
   }
   conversation.isProven = true;
   if (wantedNodeId !== "" && session.nodeId !== wantedNodeId) {
-    throw new HandshakeError("wrong-node", `node ${session.nodeId} answers for ${wantedNodeId}`);
+    throw new HandshakeError(
+      "wrong-node",
+      `expected node ${wantedNodeId}, but reached node ${session.nodeId}`,
+    );
   }
   if (kind === LinkKind.Link && session.clusterId !== environment.clusterId()) {
     throw new HandshakeError("cluster", `the acceptor is in cluster "${session.clusterId}"`);
@@ -379,7 +382,7 @@ export function acceptHandshake(
       const proof = await conversation.ask(FrameType.Welcome, welcome, FrameType.Proof);
       const expected = proofOf("dialler", hello, welcome, secret, digest);
       if (!digest.equal(proof, expected)) {
-        throw new HandshakeError("secret", "the dialler does not know our secret");
+        throw new HandshakeError("secret", "the dialler does not have the same cluster secret");
       }
       const session = { ...dialler, roundTripMs: conversation.roundTripMs };
       if (session.kind === LinkKind.Link && isOutlived(session)) throw outlived(session);
@@ -393,7 +396,7 @@ export function acceptHandshake(
 export function outlived({ nodeId, bootNonce }: Session): HandshakeError {
   return new HandshakeError(
     "outlived",
-    `a process that began later than ${bootNonce} runs as node ${nodeId}`,
+    `a newer process than boot nonce ${bootNonce} is running as node ${nodeId}`,
   );
 }
 
@@ -410,7 +413,7 @@ function refuseStranger(
   }
   if (dialler.kind !== LinkKind.Link) return;
   const clusterId = environment.clusterId();
-  if (wantedNodeId === "") throw new CodecError("a link must name the node that it is for");
+  if (wantedNodeId === "") throw new CodecError("a link handshake must specify the target node");
   if (dialler.nodeId === environment.nodeId) {
     throw new HandshakeError("wrong-node", `node ${environment.nodeId} dialled itself`);
   }

@@ -160,7 +160,7 @@ export class InboundLink {
     if (stalled) this.#heardMs = nowMs;
     const silenceMs = nowMs - this.#heardMs;
     if (silenceMs > KEEPALIVE_SILENCE_MS * (this.#environment.patience?.() ?? 1)) {
-      this.close(`no sign of life for ${Math.round(silenceMs)} ms`);
+      this.close(`keepalive timed out after ${Math.round(silenceMs)} ms`);
     }
   }
 

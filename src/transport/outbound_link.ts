@@ -160,7 +160,10 @@ export class OutboundLink {
     if (standing === null) return false;
     const sizeBytes = messageBytes(message);
     if (sizeBytes > PEER_FRAME_SIZE_BYTES_MAX - FRAME_SLACK_BYTES) {
-      this.#log("error", "message too large for a peer link dropped", { group, sizeBytes });
+      this.#log("error", "dropped a Raft message that exceeds the peer frame size limit", {
+        group,
+        sizeBytes,
+      });
       return false;
     }
     const batch = standing.queue.batchFor(sizeBytes);
@@ -201,11 +204,11 @@ export class OutboundLink {
     const refuse = (reason: string) => settle({ kind: "not-sent", reason });
     const standing = this.#standing;
     if (standing === null) return refuse("no link to the peer");
-    if (!(budgetMs > 0)) return refuse("no time left");
+    if (!(budgetMs > 0)) return refuse("the deadline has passed");
     const payloadBytes = REQUEST_FIXED_BYTES + body.length;
     if (payloadBytes > PEER_FRAME_SIZE_BYTES_MAX) return refuse("too large for a peer link");
     const batch = standing.queue.batchFor(payloadBytes);
-    if (batch === undefined) return refuse("too much waits for the peer already");
+    if (batch === undefined) return refuse("the send queue to the peer is full");
     const nowMs = this.#environment.clock.monotonicMs();
     const frame = { sequence, budgetMs, sentMonotonicMs: nowMs, body };
     const frameOffset = writeRequest(batch.frames, frame);
@@ -282,7 +285,7 @@ export class OutboundLink {
     if (stalled) standing.heardMs = nowMs + (this.#distanceMs ?? 0);
     const silenceMs = nowMs - standing.heardMs;
     if (silenceMs > KEEPALIVE_SILENCE_MS * (this.#environment.patience?.() ?? 1)) {
-      this.#break(standing, `no sign of life for ${Math.round(silenceMs)} ms`);
+      this.#break(standing, `keepalive timed out after ${Math.round(silenceMs)} ms`);
       return;
     }
     this.#pingDue = true;
@@ -401,7 +404,7 @@ export class OutboundLink {
     this.#outlivedSinceMs ??= nowMs;
     if (nowMs - this.#outlivedSinceMs < OUTLIVED_MS) return;
     const reason =
-      "another process runs as this node and began later: two may not run on copies of one data directory";
+      "a newer process is running as this node; do not run two nodes on copies of one data directory";
     this.#environment.process.fatal(reason, cause);
   }
 

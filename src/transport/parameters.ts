@@ -112,7 +112,7 @@ assert(
 );
 assert(
   PEER_PROTOCOL_VERSIONS.oldest <= PEER_PROTOCOL_VERSIONS.newest,
-  "a node must speak some version",
+  "at least one protocol version must be supported",
 );
 assert(BACKOFF_MS_MIN < BACKOFF_MS_MAX, "back-off must grow");
 assert(RECEIVE_BUFFER_BYTES >= 2 * LARGE_PAYLOAD_BYTES, "a small frame must fit the buffer");

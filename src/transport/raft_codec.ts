@@ -86,7 +86,10 @@ export function messageBytes({ entries, snapshot }: Message): number {
 }
 
 export function writeMessage(writer: BytesWriter, group: PartitionId, message: Message): void {
-  assert(IS_WIRE_TYPE[message.type] === true, `message type ${message.type} never leaves a node`);
+  assert(
+    IS_WIRE_TYPE[message.type] === true,
+    `message type ${message.type} must not be sent to a peer`,
+  );
   assert(group >= 0 && group <= 0xffff_ffff, `group out of range: ${group}`);
   const fields = fieldsOf(message);
   writer.u32(group).u8(message.type).u16(fields);
@@ -106,7 +109,7 @@ function writeEntries(writer: BytesWriter, entries: readonly Entry[]): void {
   writer.u32(entries.length).u32(dataBytesOf(entries)).f64(firstIndex);
   for (let i = 0; i < entries.length; i++) {
     const { index, term, type, data } = entries[i];
-    assert(index === firstIndex + i, "entries of a message are contiguous");
+    assert(index === firstIndex + i, "the entries of a message must be contiguous");
     writer.f64(term).u8(type).u32(data.length);
   }
   for (const entry of entries) writer.raw(entry.data);
@@ -149,7 +152,7 @@ export function readMessage(reader: BytesReader, owned = false): GroupMessage {
   const group = reader.u32();
   const type = reader.u8();
   if (IS_WIRE_TYPE[type] !== true) {
-    throw new CodecError(`Raft message of type ${type}, which never comes from a peer`);
+    throw new CodecError(`Raft message of type ${type} is not allowed from a peer`);
   }
   const fields = reader.u16();
   if (fields > ALL_FIELDS) throw new CodecError(`Raft message with unknown fields ${fields}`);
@@ -193,7 +196,9 @@ function readEntries(reader: BytesReader, owned: boolean): Entry[] {
     entries[i] = { term, index: firstIndex + i, type, data: bytes };
     offset = end;
   }
-  if (offset !== dataBytes) throw new CodecError(`${dataBytes - offset} data bytes of no entry`);
+  if (offset !== dataBytes) {
+    throw new CodecError(`${dataBytes - offset} data bytes belong to no entry`);
+  }
   return entries;
 }
 

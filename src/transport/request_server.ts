@@ -73,7 +73,10 @@ export class RequestServer {
     const { sequence } = request;
     const gate = this.#gateOf(nodeId, bootNonce);
     if (gate.bootNonce !== bootNonce || !gate.admit(sequence)) {
-      this.#environment.log.log("warn", "repeated request dropped", { peer: nodeId, sequence });
+      this.#environment.log.log("warn", "dropped a duplicate forwarded request", {
+        peer: nodeId,
+        sequence,
+      });
       return;
     }
     const deadlineMs = this.#environment.clock.monotonicMs() + budgetMs;
@@ -86,7 +89,7 @@ export class RequestServer {
     };
     const refuse = (reason: string) => answer(ResponseStatus.Refused, reasonBytes(reason));
     if (budgetMs <= 0) {
-      refuse("expired on the way");
+      refuse("the request expired in transit");
       return;
     }
     if (gate.runningCount >= INBOUND_REQUESTS_MAX) {
@@ -97,7 +100,7 @@ export class RequestServer {
     this.#handlers.onRequest(nodeId, request.body, budgetMs).then((body) => {
       gate.runningCount -= 1;
       if (answer(ResponseStatus.Ok, body)) return;
-      answer(ResponseStatus.Failed, reasonBytes("the answer could not be sent"));
+      answer(ResponseStatus.Failed, reasonBytes("the response could not be sent"));
     }, (cause) => {
       gate.runningCount -= 1;
       if (cause instanceof InvariantError) {

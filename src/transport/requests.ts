@@ -145,7 +145,7 @@ export class OutstandingRequests {
       this.#bySequence.delete(sequence);
       const { batch, frameOffset, payloadBytes } = outstanding;
       if (!batch.begun) batch.frames.withdraw(frameOffset, payloadBytes);
-      this.#giveUp(outstanding, "no answer within the budget");
+      this.#giveUp(outstanding, "no response before the deadline");
     }
     return earliestMs;
   }

@@ -75,7 +75,7 @@ export class SendQueue {
    * there is nothing to send. The bytes stay valid until `written()` is called.
    */
   begin(ping?: { readonly monotonicMs: number; readonly wallMs: number }): Uint8Array | undefined {
-    assert(this.#inFlight === null, "one write at a time");
+    assert(this.#inFlight === null, "a write is already in flight");
     if (this.#waiting.length === 0 && ping !== undefined) this.batchFor(0, Infinity);
     const batch = this.#waiting.shift();
     if (batch === undefined) return undefined;
@@ -94,7 +94,7 @@ export class SendQueue {
   /** Records that the write in flight has completed. */
   written(): void {
     const batch = this.#inFlight;
-    assert(batch !== null, "nothing was in flight");
+    assert(batch !== null, "no write is in flight");
     this.#inFlight = null;
     this.#closedBytes -= batch.sizeBytes;
     const isSmall = batch.frames.length <= 2 * SEGMENT_BYTES;

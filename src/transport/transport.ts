@@ -117,7 +117,7 @@ export class Transport {
     this.#keepAliveTimer?.cancel();
     this.#sweepTimer?.cancel();
     for (const link of this.#outbound.values()) link.close();
-    for (const link of this.#inbound.values()) link.close("this node stops");
+    for (const link of this.#inbound.values()) link.close("this node is stopping");
     for (const connection of this.#shaking) connection.close();
     for (const connection of this.#calls) connection.close();
   }
@@ -342,8 +342,7 @@ export class Transport {
     }
   }
 
-  // -------------------------------------------------------------------------------------
-  // receiving
+  // ------------------------------------------------------------------------------------- receiving
 
   readonly #sink: InboundSink = {
     onRaftFrame: ({ nodeId }, { messages, wallMs }) => {
@@ -359,7 +358,9 @@ export class Transport {
     },
     onDatagramFrame: (link, body) => this.#handlers.onDatagram(link.nodeId, body),
     onInboundClosed: (link, reason) => {
-      this.#outbound.get(link.nodeId)?.requests.answersLost("the link that answers come by broke");
+      this.#outbound.get(link.nodeId)?.requests.answersLost(
+        "the link that carries the response was lost",
+      );
       if (this.#inbound.get(link.nodeId) !== link) return;
       this.#inbound.delete(link.nodeId);
       this.#linkDown(link.nodeId, "inbound", reason);
@@ -401,7 +402,7 @@ export class Transport {
     try {
       call();
     } catch (cause) {
-      this.#environment.process.fatal("handler of a link event failed", cause);
+      this.#environment.process.fatal("link event handler failed", cause);
     }
   }
 

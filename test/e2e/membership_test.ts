@@ -133,5 +133,5 @@ Deno.test("a drained node ends with no replicas and says so; a removal that brea
   });
   const { status, body } = await change("remove", cluster.nodes[2]);
   assertEquals(status, 409);
-  assertMatch(body.detail, /^n3 can't go now: partition \d could not leave it/);
+  assertMatch(body.detail, /^n3 can't go now: partition \d cannot be moved off the node/);
 });

@@ -13,7 +13,7 @@ function logRounds(nodes: number): number {
   return Math.ceil(Math.log2(nodes));
 }
 
-Deno.test("a new epoch reaches all nodes within O(log n) rounds, 10% of messages lost", () => {
+Deno.test("a new epoch reaches all nodes in O(log n) rounds with 10% message loss", () => {
   for (const nodes of SIZES) {
     for (const seed of SEEDS) {
       const simulation = new GossipSimulation({ nodes, seed, loss: LOSS });
@@ -31,7 +31,7 @@ Deno.test("a new epoch reaches all nodes within O(log n) rounds, 10% of messages
   }
 });
 
-Deno.test("a dead node is declared dead by all, in rounds that grow with log n", () => {
+Deno.test("all nodes declare a crashed node dead in O(log n) rounds", () => {
   for (const nodes of SIZES) {
     for (const seed of SEEDS) {
       const simulation = new GossipSimulation({ nodes, seed, loss: LOSS });
@@ -51,7 +51,7 @@ Deno.test("a dead node is declared dead by all, in rounds that grow with log n",
   }
 });
 
-Deno.test("a silence counts from its suspicion on, not anew from the death that follows", () => {
+Deno.test("sinceMs is set on suspicion and not reset when the node is declared dead", () => {
   const simulation = new GossipSimulation({ nodes: 5, seed: 1, loss: 0 });
   simulation.run(5);
   const victim = simulation.nodes[2];
@@ -64,10 +64,10 @@ Deno.test("a silence counts from its suspicion on, not anew from the death that 
   assertEquals([belief().status, belief().sinceMs], ["dead", sinceMs]);
   victim.isUp = true;
   simulation.run(200, () => belief().status === "alive");
-  assert(belief().sinceMs > sinceMs, "alive since it came back");
+  assert(belief().sinceMs > sinceMs, "sinceMs must be reset when the node is alive again");
 });
 
-Deno.test("nobody alive is declared dead in 200 rounds with 10% of messages lost", () => {
+Deno.test("no live node is declared dead in 200 rounds with 10% message loss", () => {
   let observations = 0;
   for (const nodes of SIZES) {
     const simulation = new GossipSimulation({ nodes, seed: 42, loss: LOSS });
@@ -78,7 +78,7 @@ Deno.test("nobody alive is declared dead in 200 rounds with 10% of messages lost
   assert(observations > 20_000);
 });
 
-Deno.test("a restarted node is alive to all within O(log n) rounds, its old death forgotten", () => {
+Deno.test("all nodes mark a restarted node alive in O(log n) rounds", () => {
   for (const nodes of SIZES) {
     const simulation = new GossipSimulation({ nodes, seed: 7, loss: LOSS });
     const [victim, ...others] = simulation.nodes;
@@ -96,7 +96,7 @@ Deno.test("a restarted node is alive to all within O(log n) rounds, its old deat
   }
 });
 
-Deno.test("halves that were parted believe each other alive again after the heal", () => {
+Deno.test("both sides of a network partition mark each other alive after it heals", () => {
   for (const nodes of [4, 10, 30]) {
     const simulation = new GossipSimulation({ nodes, seed: 9 });
     simulation.run(5);
@@ -111,7 +111,7 @@ Deno.test("halves that were parted believe each other alive again after the heal
     const parted = () =>
       left.every(({ gossip }) => right.every((b) => gossip.statusOf(b.nodeId) === "dead")) &&
       right.every(({ gossip }) => left.every((a) => gossip.statusOf(a.nodeId) === "dead"));
-    assert(simulation.run(600, parted) < 600, `${nodes} nodes: never parted`);
+    assert(simulation.run(600, parted) < 600, `${nodes} nodes: the partition was never detected`);
     simulation.heal();
     const healed = () =>
       simulation.nodes.every(({ gossip }) =>
@@ -122,7 +122,7 @@ Deno.test("halves that were parted believe each other alive again after the heal
   }
 });
 
-Deno.test("a node that only one other can't reach is not declared dead", () => {
+Deno.test("a node that only one peer cannot reach is not declared dead", () => {
   const simulation = new GossipSimulation({ nodes: 5, seed: 3 });
   const [a, b] = simulation.nodes;
   simulation.cut(a, b);
@@ -132,7 +132,7 @@ Deno.test("a node that only one other can't reach is not declared dead", () => {
   assertEquals(a.gossip.statusOf(b.nodeId), "alive");
 });
 
-Deno.test("a node that was paused blames nobody but itself", () => {
+Deno.test("a node that resumes after a pause does not declare its peers dead", () => {
   const simulation = new GossipSimulation({ nodes: 5, seed: 11 });
   simulation.run(5);
   const [paused] = simulation.nodes;
@@ -148,7 +148,7 @@ Deno.test("a node that was paused blames nobody but itself", () => {
   );
 });
 
-Deno.test("load figures and versions of a node arrive in order, however late they come", () => {
+Deno.test("a node's latest epoch wins even when updates are delayed and reordered", () => {
   const simulation = new GossipSimulation({ nodes: 10, seed: 5, loss: LOSS, delayMs: [1, 2000] });
   const [told, ...others] = simulation.nodes;
   for (let i = 1; i <= 20; i++) {

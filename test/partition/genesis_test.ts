@@ -42,26 +42,26 @@ Deno.test("slotsOf() splits all slots evenly, in order and without gaps", () => 
   }
 });
 
-Deno.test("metaVoterTarget() is odd and at most five, but two of two", () => {
+Deno.test("metaVoterTarget() is odd and at most five, except for two members", () => {
   assertEquals([1, 2, 3, 4, 5, 6, 100].map(metaVoterTarget), [1, 2, 3, 3, 5, 5, 5]);
 });
 
-Deno.test("decodeGenesis() reads back what encodeGenesis() wrote, whatever the members' order", () => {
+Deno.test("a genesis record round-trips and its encoding ignores member order", () => {
   const bytes = encodeGenesis(genesis);
   assertEquals(bytes, encodeGenesis({ ...genesis, members: genesis.members.toReversed() }));
   assertEquals(encodeGenesis(decodeGenesis(bytes)), bytes);
 });
 
-Deno.test("decodeGenesis() refuses a newer version by name", () => {
+Deno.test("decodeGenesis() rejects a newer version and reports it", () => {
   const text = utf8TextOrUndefined(encodeGenesis(genesis))!;
   assertThrows(
     () => decodeGenesis(utf8Bytes(text.replace('"formatVersion":1', '"formatVersion":3'))),
     PartitionFormatError,
-    "version 3 is not known",
+    "version 3 is not supported",
   );
 });
 
-Deno.test("decodeGenesis() refuses what no node would write", () => {
+Deno.test("decodeGenesis() rejects malformed and inconsistent records", () => {
   const broken: [string, Partial<Record<string, unknown>>][] = [
     ["no members", { members: [] }],
     ["a repeated name", { members: [genesisMember(1), { ...genesisMember(2), name: "n1" }] }],
@@ -69,7 +69,7 @@ Deno.test("decodeGenesis() refuses what no node would write", () => {
     ["no partition", { partitionCount: 0 }],
     ["too many partitions", { partitionCount: 1025 }],
     ["an unknown field", { colour: "blue" }],
-    ["a weight of nothing", { members: [{ ...genesisMember(1), weight: 0 }] }],
+    ["a weight of zero", { members: [{ ...genesisMember(1), weight: 0 }] }],
     ["a bad address", { members: [{ ...genesisMember(1), peer: "nowhere" }] }],
     ["a bad cluster id", { clusterId: "x" }],
   ];
@@ -83,7 +83,7 @@ Deno.test("decodeGenesis() refuses what no node would write", () => {
   assertThrows(() => decodeGenesis(new Uint8Array([0xff, 0xfe])), PartitionFormatError);
 });
 
-Deno.test("initialMap() gives every group its first replicas, and the meta group everyone", () => {
+Deno.test("initialMap() assigns replicas to every group and a meta replica to every member", () => {
   const map = initialMap({
     ...genesis,
     members: [1, 2, 3, 4, 5, 6, 7].map((n) => genesisMember(n)),
@@ -106,7 +106,7 @@ Deno.test("initialMap() gives every group its first replicas, and the meta group
  * The genesis map is part of the protocol, because nodes of different versions compute it
  * independently.
  */
-Deno.test("initialMap() places as it always did", () => {
+Deno.test("initialMap() matches the golden placement", () => {
   const map = clusterOf(5, 6);
   const placed = map.partitions.map((entry) =>
     entry.replicas.map((ref) => parseInt(ref.nodeId, 16)).join("")
@@ -116,7 +116,7 @@ Deno.test("initialMap() places as it always did", () => {
 
 const GOLDEN_PLACEMENT = ["42315", "245", "132", "534", "123", "541", "235"];
 
-Deno.test("MapIndex answers for slots, members and replicas", () => {
+Deno.test("MapIndex looks up slots, members and replicas", () => {
   const map = clusterOf(4, 8);
   const index = new MapIndex(map);
   for (const entry of map.partitions) {
@@ -137,19 +137,19 @@ Deno.test("MapIndex answers for slots, members and replicas", () => {
   assertEquals(hosted.length, 4 + 8 * 3);
 });
 
-Deno.test("replicaFate() says nothing of replicas newer than the map", () => {
+Deno.test("replicaFate() returns unknown for replicas newer than the map", () => {
   const map = clusterOf(4, 1);
   assertEquals(replicaFate(map, 1, 1), "keep");
   assertEquals(replicaFate(map, 1, 4), "unknown");
   assertEquals(replicaFate(map, 2, 1), "unknown");
 });
 
-Deno.test("decodeMap() reads back what encodeMap() wrote", () => {
+Deno.test("a map round-trips through encodeMap() and decodeMap()", () => {
   const map = clusterOf(5, 16);
   assertEquals(decodeMap(encodeMap(map)), map);
 });
 
-Deno.test("decodeMap() refuses a map that contradicts itself", () => {
+Deno.test("decodeMap() rejects an inconsistent map", () => {
   const map = clusterOf(3, 2);
   const [meta, one, two] = map.partitions;
   const stranger = { replicaId: 1, nodeId: nodeId(9) };
@@ -161,7 +161,10 @@ Deno.test("decodeMap() refuses a map that contradicts itself", () => {
     ["members out of order", { ...map, members: map.members.toReversed() }],
     ["no replica", { ...map, partitions: [meta, one, { ...two, replicas: [] }] }],
     ["no such member", { ...map, partitions: [meta, one, { ...two, replicas: [stranger] }] }],
-    ["an id not handed out", { ...map, partitions: [meta, one, { ...two, nextReplicaId: 3 }] }],
+    ["an unallocated replica ID", {
+      ...map,
+      partitions: [meta, one, { ...two, nextReplicaId: 3 }],
+    }],
     ["an unknown field", { ...map, colour: "blue" }],
   ];
   for (const [what, value] of broken) {

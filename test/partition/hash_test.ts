@@ -12,7 +12,7 @@ import {
 import { Layout } from "../../src/partition/layout.ts";
 import { nodeId } from "./support.ts";
 
-Deno.test("hashBytes() gives the same hash for ever", () => {
+Deno.test("hashBytes() and hashWith() match their golden values", () => {
   assertEquals(hexOfHash(hashBytes(new Uint8Array(0))), GOLDEN.empty);
   assertEquals(hexOfHash(hashBytes(utf8Bytes("pontoon"))), GOLDEN.text);
   assertEquals(hexOfHash(hashWith(hashBytes(utf8Bytes("pontoon")), 7)), GOLDEN.paired);
@@ -20,7 +20,7 @@ Deno.test("hashBytes() gives the same hash for ever", () => {
 
 const GOLDEN = { empty: "848514a01a829e2f", text: "cc4c78c4e46cb2a9", paired: "8c5c6795ae18cf47" };
 
-Deno.test("hashBytes() tells inputs of one bit apart, and no two of many alike", () => {
+Deno.test("hashBytes() has no collisions on 50,000 keys and flips half its bits per input bit", () => {
   const seen = new Set<string>();
   for (let i = 0; i < 50_000; i++) seen.add(hexOfHash(hashBytes(utf8Bytes(`key-${i}`))));
   assertEquals(seen.size, 50_000);
@@ -43,7 +43,7 @@ function ones(word: number): number {
   return count;
 }
 
-Deno.test("unitOfHash() is even over (0, 1)", () => {
+Deno.test("unitOfHash() is uniform over (0, 1)", () => {
   const buckets = new Array(16).fill(0);
   for (let node = 1; node <= 40; node++) {
     const seed = hashBytes(utf8Bytes(nodeId(node)));
@@ -65,7 +65,7 @@ Deno.test("naturalLog() agrees with Math.log to 1e-14", () => {
   assertLessOrEqual(Math.abs(naturalLog(2 ** -53) + 53 * Math.LN2), 1e-13);
 });
 
-Deno.test("score() is highest on each node in proportion to its weight", () => {
+Deno.test("each node has the highest score in proportion to its weight", () => {
   const weights = [1, 1, 2, 4];
   const layout = new Layout(
     weights.map((weight, i) => ({ nodeId: nodeId(i + 1), weight, eligible: true })),
@@ -79,7 +79,7 @@ Deno.test("score() is highest on each node in proportion to its weight", () => {
   weights.forEach((weight, i) => assertLess(Math.abs(wins[i] - 1000 * weight), 225));
 });
 
-Deno.test("score() keeps every other node's claim when a node goes", () => {
+Deno.test("removing a node does not change the other nodes' scores", () => {
   const nodes = [1, 2, 3, 4, 5].map((n) => ({ nodeId: nodeId(n), weight: 1, eligible: true }));
   const all = new Layout(nodes);
   const fewer = new Layout(nodes.slice(0, 4));

@@ -120,77 +120,87 @@ const joint = confOf({ voters: [1, 3, 4], votersOutgoing: [1, 2, 3], autoLeave: 
 type Row = [what: string, step: string, Partial<PartitionEntry>, GroupConfiguration, Situation?];
 
 const dataRows: Row[] = [
-  ["at rest", "nothing", {}, confOf({})],
+  ["no move", "nothing", {}, confOf({})],
   ["the map is older than the configuration", "wait", { move: replace }, confOf({ confEpoch: 21 })],
   ["a change is pending", "wait", { move: replace }, confOf({}), { busy: true }],
-  ["voters that the map does not explain", "wait", {}, confOf({ voters: [1, 2] })],
-  ["a learner that the map does not name", "-7", {}, confOf({ learners: [7] })],
+  ["voters that do not match the map", "wait", {}, confOf({ voters: [1, 2] })],
+  ["a learner that is not in the map", "-7", {}, confOf({ learners: [7] })],
 
   ["begun", "~4", { move: replace }, confOf({})],
   ["catching up", "wait", { move: replace }, withLearner, { lagging: [4] }],
-  ["behind a short log", "wait", { move: replace }, withLearner, { commit: 900, empty: [4] }],
-  ["empty, as the log nearly is", "wait", { move: replace }, withLearner, {
+  ["an empty learner and a short log", "wait", { move: replace }, withLearner, {
+    commit: 900,
+    empty: [4],
+  }],
+  ["an empty learner and a nearly empty log", "wait", { move: replace }, withLearner, {
     commit: 9,
     empty: [4],
     committedBefore: 0,
   }],
-  ["behind what is old", "wait", { move: replace }, withLearner, {
+  ["the learner lacks old entries", "wait", { move: replace }, withLearner, {
     lagging: [4],
     committedBefore: COMMIT - CATCH_UP_LAG_ENTRIES_MAX,
   }],
-  ["behind what is new", "+4 -2", { move: replace }, withLearner, {
+  ["the learner lacks only recent entries", "+4 -2", { move: replace }, withLearner, {
     lagging: [4],
     committedBefore: COMMIT - CATCH_UP_LAG_ENTRIES_MAX - 1,
   }],
-  ["the learner is silent", "wait", { move: replace }, withLearner, { silent: [4] }],
+  ["the learner is unresponsive", "wait", { move: replace }, withLearner, { silent: [4] }],
   ["caught up", "+4 -2", { move: replace }, withLearner],
   ["caught up, under another leader", "+4 -2", { move: replace }, withLearner, { leader: 3 }],
-  ["the leader is to go", "transfer to 3", { move: replace }, withLearner, {
+  ["the leader is being removed", "transfer to 3", { move: replace }, withLearner, {
     leader: 2,
     silent: [1],
   }],
   ["joint", "wait", { move: replace }, joint],
-  ["joint, left by hand", "leaveJoint", { move: replace }, { ...joint, autoLeave: false }],
+  ["joint without auto-leave", "leaveJoint", { move: replace }, { ...joint, autoLeave: false }],
   ["final", "record", { move: replace }, confOf({ voters: [1, 3, 4] })],
   ["promoted but not removed", "-2", { move: replace }, confOf({ voters: [1, 2, 3, 4] })],
-  ["left as a learner", "-2", { move: replace }, confOf({ voters: [1, 3, 4], learners: [2] })],
-
-  ["leader to go, catching up", "wait", { move: replaceLeader }, withLearner, { lagging: [4] }],
-  ["leader to go, caught up", "transfer to 2", { move: replaceLeader }, withLearner],
-  ["all to go: begun", "~4 ~5 ~6", { move: replaceAll }, confOf({})],
-  ["all to go: promote first", "+4 +5 +6", { move: replaceAll }, confOf({ learners: [4, 5, 6] })],
   [
-    "all to go: hand over",
+    "the removed voter is still a learner",
+    "-2",
+    { move: replace },
+    confOf({ voters: [1, 3, 4], learners: [2] }),
+  ],
+
+  ["remove the leader: catching up", "wait", { move: replaceLeader }, withLearner, {
+    lagging: [4],
+  }],
+  ["remove the leader: caught up", "transfer to 2", { move: replaceLeader }, withLearner],
+  ["replace all: started", "~4 ~5 ~6", { move: replaceAll }, confOf({})],
+  ["replace all: promote first", "+4 +5 +6", { move: replaceAll }, confOf({ learners: [4, 5, 6] })],
+  [
+    "replace all: transfer leadership",
     "transfer to 4",
     { move: replaceAll },
     confOf({ voters: [1, 2, 3, 4, 5, 6] }),
   ],
   [
-    "all to go: take out",
+    "replace all: remove the old voters",
     "-1 -2 -3",
     { move: replaceAll },
     confOf({ voters: [1, 2, 3, 4, 5, 6] }),
     { leader: 4 },
   ],
-  ["all to go: final", "record", { move: replaceAll }, confOf({ voters: [4, 5, 6] }), {
+  ["replace all: final", "record", { move: replaceAll }, confOf({ voters: [4, 5, 6] }), {
     leader: 5,
   }],
   [
-    "the only copy moves",
+    "the only replica moves",
     "+4",
     { replicas: [ref(1)], move: replaceLeader },
     confOf({ voters: [1], learners: [4] }),
   ],
 
-  ["grow: begun", "~4 ~5", { move: grow }, confOf({})],
-  ["grow: half begun", "~5", { move: grow }, withLearner],
+  ["grow: started", "~4 ~5", { move: grow }, confOf({})],
+  ["grow: one learner added", "~5", { move: grow }, withLearner],
   ["grow: caught up", "+4 +5", { move: grow }, confOf({ learners: [4, 5] })],
   ["grow: one lags", "wait", { move: grow }, confOf({ learners: [4, 5] }), { lagging: [5] }],
   ["shrink", "-2", { move: shrink }, confOf({})],
   ["shrink: no quorum would be left", "wait", { move: shrink }, confOf({}), { silent: [3] }],
   ["shrink: final", "record", { move: shrink }, confOf({ voters: [1, 3] })],
 
-  ["cancelled before it began: a fence", "+1", { move: cancelled }, confOf({ confEpoch: 19 })],
+  ["cancelled before it started: a fence", "+1", { move: cancelled }, confOf({ confEpoch: 19 })],
   ["cancelled, fenced", "record", { move: cancelled }, confOf({})],
   ["cancelled while learning", "-4", { move: cancelled }, confOf({ confEpoch: 19, learners: [4] })],
   ["cancelled too late: joint", "wait", { move: cancelled }, { ...joint, confEpoch: 19 }],
@@ -208,11 +218,11 @@ const meta = { partition: 0, slots: [], learners: [ref(4), ref(5)] };
 const both = confOf({ learners: [4, 5] });
 
 const metaRows: Row[] = [
-  ["at rest", "nothing", meta, both],
+  ["no move", "nothing", meta, both],
   ["a member joined", "~5", meta, withLearner],
   ["members joined", "~4 ~5", meta, confOf({})],
   ["swap", "+4 ~2", { ...meta, move: swap }, both],
-  ["swap: the leader is to be demoted", "transfer to 1", { ...meta, move: swap }, both, {
+  ["swap: the leader is being demoted", "transfer to 1", { ...meta, move: swap }, both, {
     leader: 2,
   }],
   [
@@ -241,7 +251,7 @@ const metaRows: Row[] = [
     { ...withLearner, confEpoch: 19 },
   ],
   [
-    "a member was removed and is out",
+    "a removed member has left the configuration",
     "record",
     { ...meta, learners: [ref(4)], dropping: [{ ...ref(5), sinceEpoch: EPOCH }] },
     withLearner,
@@ -256,7 +266,7 @@ for (const [group, rows] of [["data", dataRows], ["meta", metaRows]] as const) {
   }
 }
 
-Deno.test("nextStep() bounds the changes of one entry", () => {
+Deno.test("nextStep() limits the number of changes per entry", () => {
   const learners = Array.from({ length: 40 }, (_, i) => ref(4 + i));
   const entry = entryOf({ ...meta, learners, nextReplicaId: 44 });
   const step = nextStep(entry, EPOCH, groupOf(confOf({})));
@@ -264,7 +274,7 @@ Deno.test("nextStep() bounds the changes of one entry", () => {
   assertEquals(step.changes.length, CHANGES_PER_ENTRY_MAX);
 });
 
-Deno.test("decodeEpoch() reads back what encodeEpoch() wrote and nothing else", () => {
+Deno.test("an epoch round-trips and decodeEpoch() rejects other input", () => {
   for (const epoch of [1, 255, 2 ** 32, Number.MAX_SAFE_INTEGER]) {
     assertEquals(decodeEpoch(encodeEpoch(epoch)), epoch);
   }
@@ -293,7 +303,7 @@ Deno.test("a replaced voter passes through learner, joint and final configuratio
  * cancellations and delayed reports. After every step, the simulated cluster checks that no
  * configuration contains a replica that the map allows to be deleted, and that no ID is reused.
  */
-Deno.test("no replica is given free while any leader may still bring it in", () => {
+Deno.test("no replica becomes deletable while a leader with a stale map could still add it", () => {
   const seed = testSeed();
   const property = fc.property(fc.integer(), fc.integer({ min: 1, max: 8 }), (drawSeed, ageMax) => {
     const draw = drawFrom(drawSeed);
@@ -349,7 +359,7 @@ function finish(cluster: SimulatedCluster, draw: (bound: number) => number): voi
     }
     if (idle) return assertSettled(cluster);
   }
-  throw new Error("moves do not come to an end");
+  throw new Error("the moves did not complete");
 }
 
 function assertSettled(cluster: SimulatedCluster): void {
@@ -370,7 +380,7 @@ function metaNodes(map: ClusterMap): string[] {
   return [...replicas, ...learners].map((r) => r.nodeId);
 }
 
-Deno.test("a move resumed after any number of steps ends as it would have", () => {
+Deno.test("a move completes after a leader change at any step", () => {
   for (let interruptAt = 0; interruptAt < 12; interruptAt++) {
     const draw = drawFrom(interruptAt + 1);
     const cluster = new SimulatedCluster(clusterOf(3, 1));

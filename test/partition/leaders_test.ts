@@ -40,7 +40,7 @@ function firstReplicas(map: ClusterMap): Map<number, string> {
   );
 }
 
-Deno.test("planLeaders() ends at most one apart from any start, and then rests", () => {
+Deno.test("planLeaders() balances any assignment to within one and then plans no more transfers", () => {
   const seed = testSeed();
   const property = fc.property(
     fc.integer({ min: 1, max: 12 }),
@@ -65,18 +65,18 @@ Deno.test("planLeaders() ends at most one apart from any start, and then rests",
   fc.assert(property, { seed, numRuns: 200 });
 });
 
-Deno.test("planLeaders() leaves leaders alone that are one apart", () => {
+Deno.test("planLeaders() plans no transfers when leader counts differ by at most one", () => {
   const map = clusterOf(3, 4);
   const leaders = new Map([[1, nodeId(1)], [2, nodeId(1)], [3, nodeId(2)], [4, nodeId(3)]]);
   assertEquals(planLeaders(map, leaders, ALL_WELL), []);
 });
 
-Deno.test("planLeaders() follows weights", () => {
+Deno.test("planLeaders() assigns leaders in proportion to weight", () => {
   const map = clusterOf(3, 80, 3, (n) => genesisMember(n, {}, n === 1 ? 2 : 1));
   assertEquals(counts(map, carryOut(map, firstReplicas(map))), [40, 20, 20]);
 });
 
-Deno.test("planLeaders() moves leaders off a draining node and never to one that is down", () => {
+Deno.test("planLeaders() moves leaders off a draining node and never to a node that is down", () => {
   let map = clusterOf(4, 24);
   map = mustApply(map, { kind: "leaveMember", nodeId: nodeId(1) });
   const leaders = firstReplicas(map);
@@ -87,7 +87,7 @@ Deno.test("planLeaders() moves leaders off a draining node and never to one that
   assertLessOrEqual(after[1], before[1]);
 });
 
-Deno.test("planLeaders() moves leaders off a full node while there are others, and lets them be otherwise", () => {
+Deno.test("planLeaders() moves leaders off a node with a full disk unless all disks are full", () => {
   const map = clusterOf(3, 12);
   const leaders = firstReplicas(map);
   const one = { ...ALL_WELL, full: new Set([nodeId(2)]) };
@@ -96,7 +96,7 @@ Deno.test("planLeaders() moves leaders off a full node while there are others, a
   assertEquals(planLeaders(map, leaders, all), []);
 });
 
-Deno.test("planLeaders() passes over partitions in a move, unknown leaders and damaged replicas", () => {
+Deno.test("planLeaders() skips moving partitions, unknown leaders and damaged replicas", () => {
   let map = clusterOf(3, 6);
   const all = new Map(map.partitions.slice(1).map((entry) => [entry.partition, nodeId(1)]));
   map = mustApply(map, {
@@ -123,7 +123,7 @@ Deno.test("planLeaders() passes over partitions in a move, unknown leaders and d
   }
 });
 
-Deno.test("planLeaders() leads where it is preferred, if a voter is there, and evens out the rest", () => {
+Deno.test("planLeaders() places leaders in their preferred zone if it has a voter", () => {
   const seed = testSeed();
   const property = fc.property(
     fc.integer({ min: 3, max: 9 }),

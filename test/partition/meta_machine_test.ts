@@ -58,7 +58,7 @@ function spareNode(map: ClusterMap): string {
   return map.members.find((member) => !holders.includes(member.nodeId))!.nodeId;
 }
 
-Deno.test("addMember makes a learner of the meta group and is idempotent", () => {
+Deno.test("addMember adds a learner to the meta group and is idempotent", () => {
   const map = mustApply(clusterOf(3, 2), add(4));
   assertEquals(map.members.length, 4);
   assertEquals(map.partitions[0].learners, [{ replicaId: 4, nodeId: nodeId(4) }]);
@@ -75,7 +75,7 @@ Deno.test("addMember makes a learner of the meta group and is idempotent", () =>
   }
 });
 
-Deno.test("updateMember changes addresses, never to another member's", () => {
+Deno.test("updateMember changes addresses and rejects another member's address", () => {
   let map = clusterOf(3, 2);
   const details = { ...memberDetails(2), peer: "10.9.9.9:1", zone: "b" };
   map = mustApply(map, { kind: "updateMember", nodeId: nodeId(2), details });
@@ -89,7 +89,7 @@ Deno.test("updateMember changes addresses, never to another member's", () => {
   assertRefused(map, { kind: "updateMember", nodeId: nodeId(9), details }, "unknown-member");
 });
 
-Deno.test("leaveMember drains, stayMember takes it back, the last active member stays", () => {
+Deno.test("leaveMember is reverted by stayMember and rejected for the last active member", () => {
   let map = clusterOf(2, 1);
   map = mustApply(map, { kind: "leaveMember", nodeId: nodeId(1) });
   assertEquals(map.members[0].state, "leaving");
@@ -99,7 +99,7 @@ Deno.test("leaveMember drains, stayMember takes it back, the last active member 
   assertEquals(map.members[0].state, "active");
 });
 
-Deno.test("removeMember refuses holders of replicas and the last member", () => {
+Deno.test("removeMember rejects a member with voters and the last member", () => {
   const map = clusterOf(4, 1);
   for (const { nodeId } of map.partitions[1].replicas) {
     assertRefused(map, { kind: "removeMember", nodeId }, "holds-replicas");
@@ -111,7 +111,7 @@ Deno.test("removeMember refuses holders of replicas and the last member", () => 
   assertRefused(clusterOf(1, 1), { kind: "removeMember", nodeId: nodeId(1) }, "last-member");
 });
 
-Deno.test("a removed member's meta replica is retired once its group proves it out", () => {
+Deno.test("a removed member's meta replica is retired once a configuration proves its removal", () => {
   let map = mustApply(clusterOf(3, 1), add(4));
   map = mustApply(map, { kind: "removeMember", nodeId: nodeId(4) });
   const removedEpoch = map.epoch;
@@ -129,7 +129,7 @@ Deno.test("a removed member's meta replica is retired once its group proves it o
   assertEquals(map.partitions[0].learners, [{ replicaId: 5, nodeId: nodeId(4) }]);
 });
 
-Deno.test("a move adds under a fresh id and settles on the group's final configuration", () => {
+Deno.test("a move allocates a new replica ID and completes on the group's final configuration", () => {
   let map = clusterOf(4, 2);
   const spare = spareNode(map);
   const begin = move(map, 1, { add: [spare], remove: [2] });
@@ -164,7 +164,7 @@ Deno.test("a move adds under a fresh id and settles on the group's final configu
   assertRefused(map, begin, "stale");
 });
 
-Deno.test("an old configuration never settles a later move", () => {
+Deno.test("an old configuration never completes a later move", () => {
   let map = clusterOf(1, 1);
   map = mustApply(map, add(2));
   map = mustApply(map, move(map, 1, { add: [nodeId(2)] }));
@@ -177,7 +177,7 @@ Deno.test("an old configuration never settles a later move", () => {
   assertEquals(replicaFate(map, 1, 2), "delete");
 });
 
-Deno.test("a cancelled move settles only on a configuration made after the cancellation", () => {
+Deno.test("a cancellation completes only on a configuration from its epoch or later", () => {
   let map = clusterOf(4, 1);
   map = mustApply(map, move(map, 1, { add: [spareNode(map)], remove: [2] }));
   const beganEpoch = map.epoch;
@@ -195,7 +195,7 @@ Deno.test("a cancelled move settles only on a configuration made after the cance
   assertEquals(replicaFate(map, 1, 4), "delete");
 });
 
-Deno.test("a cancellation that comes after the promotion loses", () => {
+Deno.test("a cancellation after the promotion has no effect", () => {
   const start = clusterOf(4, 1);
   const begun = mustApply(start, move(start, 1, { add: [spareNode(start)], remove: [2] }));
   const cancel: MetaCommand = { kind: "cancelMove", partition: 1, beganEpoch: begun.epoch };
@@ -224,7 +224,7 @@ Deno.test("a damaged replica is replaced on its own node under a new id", () => 
   assertEquals(new MapIndex(map).nodeOf(1, 2), damaged.nodeId);
 });
 
-Deno.test("meta voters: promotion keeps the learner's id, the replaced voter becomes a learner", () => {
+Deno.test("a meta group move promotes the existing learner and demotes the old voter", () => {
   let map = clusterOf(4, 1);
   const learner = map.partitions[0].learners[0];
   const [first] = map.partitions[0].replicas;
@@ -239,7 +239,7 @@ Deno.test("meta voters: promotion keeps the learner's id, the replaced voter bec
   assertEquals(replicaFate(map, 0, first.replicaId), "keep");
 });
 
-Deno.test("meta voters: a damaged one is replaced through a fresh learner, kept if cancelled", () => {
+Deno.test("a damaged meta voter is replaced through a new learner that survives a cancellation", () => {
   let map = clusterOf(3, 1);
   map = mustApply(map, move(map, 0, { replace: [2] }));
   const fresh = map.partitions[0].learners[0];
@@ -254,7 +254,7 @@ Deno.test("meta voters: a damaged one is replaced through a fresh learner, kept 
   assertEquals(replicaFate(map, 0, 2), "delete");
 });
 
-Deno.test("meta learners: a damaged one is swapped without a move", () => {
+Deno.test("a damaged meta learner is replaced without a move", () => {
   let map = clusterOf(4, 1);
   const damaged = map.partitions[0].learners[0];
   map = mustApply(map, move(map, 0, { replace: [damaged.replicaId] }));
@@ -265,7 +265,7 @@ Deno.test("meta learners: a damaged one is swapped without a move", () => {
   assertEquals(replicaFate(map, 0, 4), "delete");
 });
 
-Deno.test("beginMove refuses what makes no sense", () => {
+Deno.test("beginMove rejects invalid and stale moves", () => {
   let map = mustApply(clusterOf(4, 1), add(5));
   const spare = spareNode(map);
   const [holder] = map.partitions[1].replicas;
@@ -274,11 +274,11 @@ Deno.test("beginMove refuses what makes no sense", () => {
     ["a stranger", { add: [nodeId(9)] }],
     ["the same node twice", { add: [spare, spare] }],
     ["a node that holds a voter", { add: [holder.nodeId] }],
-    ["its own node, without suspicion", { add: [holder.nodeId], remove: [holder.replicaId] }],
+    ["removing and adding on the same node", { add: [holder.nodeId], remove: [holder.replicaId] }],
     ["removal of an unknown replica", { remove: [9] }],
     ["replacement of an unknown replica", { replace: [9] }],
     ["removed and replaced", { remove: [1], replace: [1] }],
-    ["the last copies", { remove: [1, 2, 3] }],
+    ["removal of all replicas", { remove: [1, 2, 3] }],
   ];
   for (const [what, change] of cases) {
     assertRefused(map, move(map, 1, change), "invalid-move", what);
@@ -289,14 +289,14 @@ Deno.test("beginMove refuses what makes no sense", () => {
   assertRefused(map, move(map, 1, { add: [spare] }), "invalid-move");
 });
 
-Deno.test("recordConfiguration refuses replicas nobody handed out", () => {
+Deno.test("recordConfiguration rejects replica IDs that were never allocated", () => {
   const map = clusterOf(3, 1);
   assertRefused(map, record(1, { voters: [1, 2, 4] }), "unexpected-configuration");
   assertRefused(map, record(1, { voters: [] }), "unexpected-configuration");
   assertRefused(map, record(5, {}), "unknown-partition");
 });
 
-Deno.test("decodeCommand() reads back every kind and refuses anything else", () => {
+Deno.test("commands round-trip and decodeCommand() rejects malformed input", () => {
   const commands: MetaCommand[] = [
     add(4),
     {
@@ -321,13 +321,13 @@ Deno.test("decodeCommand() reads back every kind and refuses anything else", () 
       assertThrows(() => decodeCommand(utf8Bytes(JSON.stringify(lacking))), PartitionFormatError);
     }
     const newer = JSON.stringify({ ...command, version: 2 });
-    assertThrows(() => decodeCommand(utf8Bytes(newer)), PartitionFormatError, "2 is not known");
+    assertThrows(() => decodeCommand(utf8Bytes(newer)), PartitionFormatError, "2 is not supported");
   }
   const twice = JSON.stringify({ version: 1, ...record(1, { voters: [1, 1] }) });
   assertThrows(() => decodeCommand(utf8Bytes(twice)), PartitionFormatError, "twice");
 });
 
-Deno.test("MetaMachine: snapshot equals replay, image is frozen, hash follows the state", () => {
+Deno.test("a MetaMachine snapshot is immutable and restores to the same state hash", () => {
   const machine = new MetaMachine(clusterOf(3, 1024));
   const first = machine.stateHash();
   const image = machine.image();
@@ -348,14 +348,14 @@ Deno.test("MetaMachine: snapshot equals replay, image is frozen, hash follows th
   assertEquals(restored.stateHash(), machine.stateHash());
 });
 
-Deno.test("MetaMachine ends the process on a committed entry that it can't read", () => {
+Deno.test("MetaMachine throws InvariantError on a committed entry that it cannot decode", () => {
   const machine = new MetaMachine(clusterOf(3, 1));
   assertThrows(() => machine.apply(2, 1, utf8Bytes("{}")), InvariantError, "Cannot apply");
   const newer = utf8Bytes('{"version":2,"kind":"later"}');
-  assertThrows(() => machine.apply(2, 1, newer), InvariantError, "2 is not known");
+  assertThrows(() => machine.apply(2, 1, newer), InvariantError, "2 is not supported");
 });
 
-Deno.test("preferZone sets and clears a wish, which the map's bytes carry", () => {
+Deno.test("preferZone sets and clears a preference that is stored in the map", () => {
   const before = clusterOf(3, 2, 3);
   const map = mustApply(before, { kind: "preferZone", partition: 1, zone: "eu" });
   assertEquals(map.partitions[1].preferredZone, "eu");
@@ -370,7 +370,7 @@ Deno.test("preferZone sets and clears a wish, which the map's bytes carry", () =
   assertEquals(decodeCommand(encodeCommand(command)), command);
 });
 
-Deno.test("setReplication changes what the planner aims at, in a form that older programs end at", () => {
+Deno.test("setReplication changes the planner's target and requires the Upkeep level", () => {
   const before = clusterOf(5, 2, 3);
   const command: MetaCommand = { kind: "setReplication", copies: 5 };
   const map = mustApply(before, command);

@@ -27,7 +27,10 @@ function settle(cluster: SimulatedCluster, draw: Draw, movesMax = 4): void {
   for (let round = 0; round < 2_000; round++) {
     const { steps } = planMoves(cluster.map, cluster.status);
     for (const { command } of admitSteps(cluster.map, steps, limits)) {
-      assert(cluster.apply(command), `the plan was refused: ${JSON.stringify(command)}`);
+      assert(
+        cluster.apply(command),
+        `the planned command was rejected: ${JSON.stringify(command)}`,
+      );
     }
     let idle = steps.length === 0;
     for (let partition = 0; partition < cluster.map.partitions.length; partition++) {
@@ -37,7 +40,7 @@ function settle(cluster: SimulatedCluster, draw: Draw, movesMax = 4): void {
     }
     if (idle) return;
   }
-  throw new Error("the cluster does not come to rest");
+  throw new Error("the cluster did not converge");
 }
 
 function spreadOf(loads: Iterable<number>): number {
@@ -54,7 +57,7 @@ function join(cluster: SimulatedCluster, n: number): void {
   assert(cluster.apply({ kind: "addMember", nodeId: nodeId(n), details: memberDetails(n) }));
 }
 
-Deno.test("initial placement is at most one apart for every number of nodes and partitions", () => {
+Deno.test("initial replica counts differ by at most one for any number of nodes and partitions", () => {
   for (const nodeCount of [1, 2, 3, 4, 5, 7, 12, 33]) {
     for (const partitionCount of [1, 2, 8, 16, 100]) {
       const cluster = new SimulatedCluster(clusterOf(nodeCount, partitionCount));
@@ -64,7 +67,7 @@ Deno.test("initial placement is at most one apart for every number of nodes and 
   }
 });
 
-Deno.test("initial placement follows weights and keeps one copy a machine", () => {
+Deno.test("initial placement follows weights and puts a partition's replicas on different hosts", () => {
   const map = clusterOf(
     6,
     120,
@@ -113,7 +116,7 @@ Deno.test("a join moves at most ceil(P*R/(N+1))+1 replicas, all to the new node"
   fc.assert(property, { seed, numRuns: 60 });
 });
 
-Deno.test("random joins, drains and deaths end balanced, and no plan costs a quorum", () => {
+Deno.test("random joins, drains and failures converge to a balanced cluster without losing a quorum", () => {
   const seed = testSeed();
   const event = fc.record({
     kind: fc.constantFrom("join", "drain", "kill", "damage", "run", "run"),
@@ -209,7 +212,7 @@ function assertAtRest(cluster: SimulatedCluster): void {
     for (const ref of entry.replicas) {
       assert(
         usable.some((member) => member.nodeId === ref.nodeId),
-        "a replica where it can't stay",
+        "a replica is on a dead or leaving node",
       );
       assert(!cluster.damaged.get(entry.partition)?.has(ref.replicaId));
     }
@@ -221,7 +224,7 @@ function assertAtRest(cluster: SimulatedCluster): void {
   }
 }
 
-Deno.test("planMoves() hangs on map and status alone, so a new leader goes on with the same plan", () => {
+Deno.test("planMoves() depends only on the map and status, so a new leader makes the same plan", () => {
   let map = clusterOf(5, 30);
   map = mustApply(map, { kind: "addMember", nodeId: nodeId(6), details: memberDetails(6) });
   map = mustApply(map, { kind: "leaveMember", nodeId: nodeId(1) });
@@ -242,7 +245,7 @@ Deno.test("planMoves() puts repair before drains, and drains before balance", ()
   assertEquals(order, ["repair", "drain", "balance"]);
 });
 
-Deno.test("planMoves() repairs first what is closest to losing its quorum", () => {
+Deno.test("planMoves() first repairs the partitions closest to losing their quorum", () => {
   const map = clusterOf(9, 30, 5);
   const dead = new Set([nodeId(1), nodeId(2)]);
   const { steps } = planMoves(map, status({ dead }));
@@ -254,7 +257,7 @@ Deno.test("planMoves() repairs first what is closest to losing its quorum", () =
   assertEquals(lost, lost.toSorted((a, b) => b - a));
 });
 
-Deno.test("planMoves() replaces nothing on a node that is merely down, and gives it nothing", () => {
+Deno.test("planMoves() neither replaces nor adds replicas on a node that is only down", () => {
   let map = clusterOf(4, 12);
   const down = new Set([nodeId(4)]);
   assertEquals(planMoves(map, status({ down })).steps, []);
@@ -264,7 +267,7 @@ Deno.test("planMoves() replaces nothing on a node that is merely down, and gives
   }
 });
 
-Deno.test("planMoves() gives nothing to a node whose disk is full, and takes nothing off it", () => {
+Deno.test("planMoves() neither adds nor removes replicas on a node with a full disk", () => {
   let map = clusterOf(4, 12);
   const full = new Set([nodeId(4)]);
   assertEquals(planMoves(map, status({ full })).steps, []);
@@ -285,7 +288,7 @@ Deno.test("planMoves() gives nothing to a node whose disk is full, and takes not
   assert(step.command.kind === "beginMove" && step.command.replace.includes(replicaId));
 });
 
-Deno.test("planMoves() says so when no node can take a replica, and when a quorum is gone", () => {
+Deno.test("planMoves() reports partitions that have no destination node or no quorum", () => {
   const three = clusterOf(3, 2);
   const dead = planMoves(three, status({ dead: new Set([nodeId(3)]) }));
   assertEquals(dead.steps, []);
@@ -301,7 +304,7 @@ Deno.test("planMoves() says so when no node can take a replica, and when a quoru
   }
 });
 
-Deno.test("planMoves() touches no partition most of whose replicas lost acknowledged data, and says so", () => {
+Deno.test("planMoves() reports and skips a partition with a majority of damaged replicas", () => {
   const map = clusterOf(5, 1);
   const damaged = (...ids: number[]) => status({ damaged: new Map([[1, new Set(ids)]]) });
   const [first, second] = map.partitions[1].replicas.map(({ replicaId }) => replicaId);
@@ -312,12 +315,16 @@ Deno.test("planMoves() touches no partition most of whose replicas lost acknowle
   // The same applies if a replacement started before the second damaged replica was reported.
   const begun = mustApply(map, steps[0].command);
   assertEquals(planMoves(begun, damaged(first, second)).blocked, blocked);
-  assertEquals(planMoves(begun, damaged(second)).blocked, blocked, "its data may be gone by now");
+  assertEquals(
+    planMoves(begun, damaged(second)).blocked,
+    blocked,
+    "the replica being replaced may already be deleted",
+  );
   assertEquals(lostVoters(begun.partitions[1], damaged(second)), [first, second]);
   assertEquals(planMoves(begun, damaged(first)).blocked, []);
 });
 
-Deno.test("drainObstacle() refuses what would break a quorum, with the reason", () => {
+Deno.test("drainObstacle() explains why a drain would break a quorum", () => {
   const map = clusterOf(3, 2);
   assertEquals(drainObstacle(map, nodeId(1), ALL_WELL), undefined);
   const reason = drainObstacle(map, nodeId(1), status({ down: new Set([nodeId(2)]) }));
@@ -325,14 +332,18 @@ Deno.test("drainObstacle() refuses what would break a quorum, with the reason", 
   assert(drainObstacle(clusterOf(1, 1), nodeId(1), ALL_WELL)?.includes("last"));
 });
 
-Deno.test("a dead member can be removed if the others are enough for the copies that are left", () => {
+Deno.test("a dead member can be removed if the remaining members can hold the remaining replicas", () => {
   const map = clusterOf(3, 4);
   const dead = status({ dead: new Set([nodeId(3)]) });
   assertEquals(drainObstacle(map, nodeId(3), dead), undefined);
   const left = mustApply(map, { kind: "leaveMember", nodeId: nodeId(3) });
   const { steps, blocked } = planMoves(left, dead);
   assertEquals(blocked, []);
-  assertEquals(steps.length, left.partitions.length, "each partition gives its replica there up");
+  assertEquals(
+    steps.length,
+    left.partitions.length,
+    "each partition must drop its replica on the dead node",
+  );
   // A live member cannot be drained, because it is needed.
   assert(drainObstacle(map, nodeId(2), dead)?.includes("n2"));
 });
@@ -355,7 +366,7 @@ Deno.test("a drained node ends without voters and can be removed", () => {
   }
 });
 
-Deno.test("a drain moves no replica but those on the node", () => {
+Deno.test("a drain moves at most two more replicas than the drained node had", () => {
   const cluster = new SimulatedCluster(clusterOf(7, 35));
   const held = cluster.loads().get(nodeId(3))!;
   assert(cluster.apply({ kind: "leaveMember", nodeId: nodeId(3) }));
@@ -364,7 +375,7 @@ Deno.test("a drain moves no replica but those on the node", () => {
   assertLessOrEqual(cluster.added.length, held + 2);
 });
 
-Deno.test("replicas spread over zones as they come, and balance keeps them so", () => {
+Deno.test("replicas spread to a new zone and stay spread while balancing", () => {
   const zoneOf = (map: ClusterMap, id: string) => map.members.find((m) => m.nodeId === id)!.zone;
   const draw = drawFrom(3);
   const cluster = new SimulatedCluster(
@@ -386,7 +397,7 @@ Deno.test("replicas spread over zones as they come, and balance keeps them so", 
   }
 });
 
-Deno.test("two replicas share a machine only while there is no other", () => {
+Deno.test("two replicas share a host only while no other host is available", () => {
   const draw = drawFrom(5);
   const twoMachines = (n: number) => genesisMember(n, { host: `h${n % 2}` });
   const cluster = new SimulatedCluster(clusterOf(4, 8, 3, twoMachines));
@@ -419,7 +430,7 @@ Deno.test("a stalled move is cancelled and another node takes over", () => {
   }
 });
 
-Deno.test("admitSteps() bounds moves in all and per receiving node, but never cancellations", () => {
+Deno.test("admitSteps() limits moves per cluster and per node but always admits cancellations", () => {
   let map = clusterOf(4, 30);
   map = mustApply(map, { kind: "addMember", nodeId: nodeId(5), details: memberDetails(5) });
   const { steps } = planMoves(map, ALL_WELL);
@@ -441,7 +452,7 @@ Deno.test("admitSteps() bounds moves in all and per receiving node, but never ca
   assertEquals(admitSteps(map, [...planMoves(map, ALL_WELL).steps], narrow), []);
 });
 
-Deno.test("admitSteps() takes its time only where nothing becomes safer", () => {
+Deno.test("admitSteps() throttles balancing more than repairs", () => {
   const limits = { movesMax: 9, addingPerNodeMax: 2, calmAddingPerNodeMax: 1 };
   const joined = mustApply(clusterOf(4, 30), {
     kind: "addMember",

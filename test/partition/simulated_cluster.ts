@@ -59,7 +59,7 @@ export function applyChanges(
       else learners.add(replicaId);
     }
   }
-  assert(voters.size > 0, "Raft refuses to remove all voters");
+  assert(voters.size > 0, "a change must not remove all voters");
   const changed = [...voters].filter((id) => !conf.voters.includes(id)).length +
     conf.voters.filter((id) => !voters.has(id)).length;
   assert(joint || changed <= 1, "more than one voter changes without joint consensus");
@@ -215,7 +215,7 @@ export class SimulatedCluster {
         break;
       }
       case "transfer":
-        assert(group.conf.voters.includes(step.to), "leadership goes to a voter");
+        assert(group.conf.voters.includes(step.to), "the transfer target must be a voter");
         group.leader = step.to;
         break;
       case "record":
@@ -304,7 +304,7 @@ export class SimulatedCluster {
     for (const { replicaId, nodeId } of named) {
       const key = `${entry.partition}/${replicaId}`;
       const known = this.#identities.get(key);
-      assert(known === undefined || known === nodeId, `replica ${key} was given to two nodes`);
+      assert(known === undefined || known === nodeId, `replica ${key} was assigned to two nodes`);
       this.#identities.set(key, nodeId);
     }
   }

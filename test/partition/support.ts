@@ -57,7 +57,7 @@ export function clusterOf(
  */
 export function mustApply(map: ClusterMap, command: MetaCommand): ClusterMap {
   const outcome = applyCommand(map, map.epoch + 1, command);
-  assert(outcome.kind !== "refused", `refused: ${JSON.stringify({ command, outcome })}`);
+  assert(outcome.kind !== "refused", `rejected: ${JSON.stringify({ command, outcome })}`);
   if (outcome.kind === "unchanged") return map;
   assertEquals(contradictionIn(outcome.map), undefined);
   assertEquals(outcome.map.epoch, map.epoch + 1);

@@ -27,7 +27,7 @@ function holdMs(fill: BatchFill, queued: number, waiting: number, nowMs: number)
   }
 }
 
-Deno.test("a single client's proposals go at once", () => {
+Deno.test("a single client's proposals do not linger", () => {
   const fill = new BatchFill();
   for (let i = 0; i < 3; i++) {
     assertEquals(fill.holdMs(1, 0, i), 0);
@@ -35,7 +35,7 @@ Deno.test("a single client's proposals go at once", () => {
   }
 });
 
-Deno.test("a batch waits until the previous one has committed and its clients are back", () => {
+Deno.test("a batch lingers until the previous batch commits and its clients return", () => {
   const fill = afterClients(40);
   assertEquals(fill.holdMs(5, 35, 10), COMMIT_MS_MAX);
   assertEquals(fill.holdMs(5, 0, 12), HOLD_MS_MAX);
@@ -43,7 +43,7 @@ Deno.test("a batch waits until the previous one has committed and its clients ar
   assertEquals(fill.holdMs(39, 0, 12.5), 0);
 });
 
-Deno.test("a batch waits on while rounds of the event loop bring more clients back", () => {
+Deno.test("a batch keeps lingering while event loop iterations deliver more requests", () => {
   const fill = afterClients(40);
   assertEquals(fill.holdMs(5, 0, 10), HOLD_MS_MAX);
   assertEquals(fill.holdMs(20, 0, 12), NEXT_ROUND_MS);
@@ -52,14 +52,14 @@ Deno.test("a batch waits on while rounds of the event loop bring more clients ba
   assertEquals(fill.holdMs(30, 0, 14), 0);
 });
 
-Deno.test("clients that come back slowly hold the first of them up for a bounded time", () => {
+Deno.test("slowly returning clients delay a batch by at most COMING_MS_MAX", () => {
   const fill = afterClients(60);
   let nowMs = 10;
   for (let queued = 1; fill.holdMs(queued, 0, nowMs) > 0; queued++) nowMs += 0.9;
   assert(nowMs - 10 <= COMING_MS_MAX + 0.9, `${nowMs - 10} ms`);
 });
 
-Deno.test("after many waits in vain whole batches come back, though one more client is late", () => {
+Deno.test("full batches resume after a lenient period even if another linger expires during it", () => {
   const fill = afterClients(64);
   const waitInVain = (queued: number) => {
     fill.holdMs(queued, 64 - queued, 0);
@@ -81,17 +81,17 @@ Deno.test("after many waits in vain whole batches come back, though one more cli
   assert(after.at(-1)! > 60, `${after}`);
 });
 
-Deno.test("nothing is held for a commit that does not come", () => {
+Deno.test("a batch waits at most COMMIT_MS_MAX for the previous batch to commit", () => {
   const fill = afterClients(40);
   assertEquals(fill.holdMs(5, 35, 10), COMMIT_MS_MAX);
   assertEquals(fill.holdMs(6, 34, 10 + COMMIT_MS_MAX), 0);
 });
 
-Deno.test("a large batch waits for nothing", () => {
+Deno.test("a batch of FULL_MAX proposals does not linger", () => {
   assertEquals(afterClients(1000).holdMs(FULL_MAX, 900, 0), 0);
 });
 
-Deno.test("when the other clients are gone, the last one soon waits no more", () => {
+Deno.test("the last remaining client soon stops lingering", () => {
   const fill = afterClients(64);
   let waits = 0;
   for (let nowMs = 0; nowMs < 100; nowMs += HOLD_MS_MAX) {
@@ -101,13 +101,13 @@ Deno.test("when the other clients are gone, the last one soon waits no more", ()
   assertEquals(waits, 7);
 });
 
-Deno.test("a few clients that come back at once share each batch", () => {
+Deno.test("a few closed-loop clients share each batch", () => {
   const fill = afterClients(3);
   assertEquals(fill.holdMs(2, 0, 10), HOLD_MS_MAX);
   assertEquals(fill.holdMs(3, 0, 10.5), 0);
 });
 
-Deno.test("after a wait in vain one of a few clients may be missing for a while", () => {
+Deno.test("after an expired linger, batches temporarily stop waiting for one of a few clients", () => {
   const fill = afterClients(3);
   const isHeld = (nowMs: number) => {
     fill.holdMs(1, 2, nowMs);
@@ -120,7 +120,7 @@ Deno.test("after a wait in vain one of a few clients may be missing for a while"
   assertEquals(held.filter((one) => one).length, 4);
 });
 
-Deno.test("clients that ask at their own pace are hardly waited for, those that come back are again", () => {
+Deno.test("lingering shrinks for open-loop clients and resumes for closed-loop clients", () => {
   const fill = afterClients(40);
   /**
    * Returns the linger of a batch of 20 requests that arrive before the previous 20 have committed.

@@ -27,13 +27,13 @@ function rig() {
   return { scheduler, sent, coming, notices: group(), other: group() };
 }
 
-Deno.test("an append with entries goes at once", () => {
+Deno.test("an append with entries is sent immediately", () => {
   const { sent, notices } = rig();
   notices.take(append(2, 5, 1));
   assertEquals(sent, [[2, 5]]);
 });
 
-Deno.test("a notice goes to each follower by itself when no entries come", async () => {
+Deno.test("a commit update is sent after a delay if no entries follow", async () => {
   const { scheduler, sent, notices } = rig();
   notices.take(append(2, 5, 0));
   notices.take(append(3, 5, 0));
@@ -42,7 +42,7 @@ Deno.test("a notice goes to each follower by itself when no entries come", async
   assertEquals(sent, [[2, 5], [3, 5]]);
 });
 
-Deno.test("entries take the place of their receiver's notice only", async () => {
+Deno.test("an append with entries supersedes only its own recipient's commit update", async () => {
   const { scheduler, sent, notices } = rig();
   notices.take(append(2, 5, 0));
   notices.take(append(3, 5, 0));
@@ -51,7 +51,7 @@ Deno.test("entries take the place of their receiver's notice only", async () => 
   assertEquals(sent, [[2, 6], [3, 5]]);
 });
 
-Deno.test("a newer notice takes the place of an older one without waiting longer", async () => {
+Deno.test("a newer commit update replaces an older update without extending the delay", async () => {
   const { scheduler, sent, notices } = rig();
   notices.take(append(2, 5, 0));
   await scheduler.runFor(1.5);
@@ -63,7 +63,7 @@ Deno.test("a newer notice takes the place of an older one without waiting longer
   assertEquals(sent, [[2, 6], [2, 7]]);
 });
 
-Deno.test("nothing is sent after the stop", async () => {
+Deno.test("no commit update is sent after stop()", async () => {
   const { scheduler, sent, notices } = rig();
   notices.take(append(2, 5, 0));
   notices.stop();
@@ -71,7 +71,7 @@ Deno.test("nothing is sent after the stop", async () => {
   assertEquals(sent, []);
 });
 
-Deno.test("the notices of all groups go in one go", async () => {
+Deno.test("the commit updates of all groups are flushed together", async () => {
   const { scheduler, sent, notices, other } = rig();
   notices.take(append(2, 5, 0));
   await scheduler.runFor(1.5);
@@ -80,7 +80,7 @@ Deno.test("the notices of all groups go in one go", async () => {
   assertEquals(sent, [[2, 5], [3, 8]]);
 });
 
-Deno.test("another group's entries take a notice along that has waited for a while", async () => {
+Deno.test("a commit update older than 1 ms is piggybacked on another group's entries", async () => {
   const { scheduler, sent, notices, other } = rig();
   notices.take(append(2, 5, 0));
   other.take(append(3, 8, 1));
@@ -92,7 +92,7 @@ Deno.test("another group's entries take a notice along that has waited for a whi
   assertEquals(sent.length, 3);
 });
 
-Deno.test("a notice waits longer for entries that are coming, but not for ever", async () => {
+Deno.test("a commit update waits longer, up to a limit, while proposals are queued", async () => {
   const { scheduler, sent, coming, notices, other } = rig();
   coming.entries = true;
   notices.take(append(2, 5, 0));
@@ -105,7 +105,7 @@ Deno.test("a notice waits longer for entries that are coming, but not for ever",
   assertEquals(sent, [[2, 6], [3, 8]]);
 });
 
-Deno.test("a group that ends takes nobody else's notices with it", async () => {
+Deno.test("stopping one group does not discard another group's commit updates", async () => {
   const { scheduler, sent, notices, other } = rig();
   notices.take(append(2, 5, 0));
   other.take(append(3, 8, 0));

@@ -17,14 +17,14 @@ function rig() {
   return { delivered, order, at };
 }
 
-Deno.test("what is durable is told at once while nothing is being restored", () => {
+Deno.test("acknowledgements are delivered immediately when no snapshot is loading", () => {
   const { delivered, order, at } = rig();
   order.done(at(1));
   order.done(at(2));
   assertEquals(delivered, [1, 2]);
 });
 
-Deno.test("entries behind a snapshot are told of when its state is loaded, and not before", () => {
+Deno.test("entries after a snapshot are acknowledged only once the snapshot is loaded", () => {
   const { delivered, order, at } = rig();
   const loaded = order.begin(at(10));
   order.done(at(11));
@@ -36,7 +36,7 @@ Deno.test("entries behind a snapshot are told of when its state is loaded, and n
   assertEquals(delivered, [10, 11, 12, 13]);
 });
 
-Deno.test("two snapshots in quick succession keep their order, whichever is loaded first", () => {
+Deno.test("two snapshots are acknowledged in order even if the second loads first", () => {
   const { delivered, order, at } = rig();
   const first = order.begin(at(10));
   order.done(at(11));

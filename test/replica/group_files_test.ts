@@ -16,7 +16,7 @@ const GROUP: RecoveredGroup = {
   damage: null,
 };
 
-Deno.test("recoveredReplica() takes a recorded configuration for committed", () => {
+Deno.test("recoveredReplica() treats a recorded configuration as committed", () => {
   const configuration = { index: 43, confState: new Uint8Array(0) };
   assertEquals(recoveredReplica(GROUP).hardState.commit, 41);
   assertEquals(recoveredReplica({ ...GROUP, configuration }).hardState.commit, 43);

@@ -15,23 +15,23 @@ class HandClock implements Clock {
     return this.monotonic;
   }
   wallMs(): number {
-    throw new Error("partition time reads no wall clock of its own");
+    throw new Error("partition time must not read the wall clock");
   }
   setTimer(): never {
-    throw new Error("partition time sets no timer");
+    throw new Error("partition time must not set a timer");
   }
   defer(): never {
-    throw new Error("partition time sets no timer");
+    throw new Error("partition time must not set a timer");
   }
 }
 
-Deno.test("a leader a day ahead steps only to the lowest clock of its quorum", () => {
+Deno.test("a leader whose clock is a day ahead advances only to its quorum's lowest clock", () => {
   const time = new PartitionClock(new HandClock());
   time.elected(NOW_MS - 1000, [NOW_MS + DAY_MS, NOW_MS]);
   assertEquals(time.nowMs(NOW_MS - 1000), NOW_MS);
 });
 
-Deno.test("a leader a day behind goes on from the state's time by its monotonic clock", () => {
+Deno.test("a leader whose clock is a day behind continues from the state's time", () => {
   const clock = new HandClock();
   const time = new PartitionClock(clock);
   time.elected(NOW_MS, [NOW_MS - DAY_MS, NOW_MS]);
@@ -40,13 +40,13 @@ Deno.test("a leader a day behind goes on from the state's time by its monotonic 
   assertEquals(time.nowMs(NOW_MS), NOW_MS + 250);
 });
 
-Deno.test("partition time never runs behind the state's", () => {
+Deno.test("partition time is never earlier than the state's time", () => {
   const time = new PartitionClock(new HandClock());
   time.elected(100, [50]);
   assertEquals(time.nowMs(400), 400);
 });
 
-Deno.test("partition time goes on from an earlier leader's entries that come in after the election", () => {
+Deno.test("partition time continues from an earlier leader's entries applied after the election", () => {
   const clock = new HandClock();
   const time = new PartitionClock(clock);
   time.elected(100, [50]);

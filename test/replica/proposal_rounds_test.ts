@@ -93,7 +93,7 @@ class Rig {
   }
 }
 
-Deno.test("a single proposal goes at once", () => {
+Deno.test("a single proposal is sent immediately", () => {
   const rig = new Rig();
   const [a] = rig.groups(1);
   a.enqueue(1);
@@ -101,7 +101,7 @@ Deno.test("a single proposal goes at once", () => {
   assertEquals(a.batches, [1]);
 });
 
-Deno.test("what other groups hold back goes along with a round that is full", async () => {
+Deno.test("lingering proposals of other groups join a full round", async () => {
   const rig = new Rig();
   const [a, b, c] = rig.groups(3);
   a.enqueue(8);
@@ -111,7 +111,7 @@ Deno.test("what other groups hold back goes along with a round that is full", as
   rig.turn(b);
   c.enqueue(2);
   rig.turn(c);
-  assertEquals([b.batches, c.batches], [[], []], "eight wait for their commit");
+  assertEquals([b.batches, c.batches], [[], []], "the first eight proposals are still uncommitted");
   a.commit();
   c.enqueue(7);
   rig.turn(c);
@@ -120,7 +120,7 @@ Deno.test("what other groups hold back goes along with a round that is full", as
   assertEquals([a.batches, b.batches, c.batches], [[8], [1], [9]]);
 });
 
-Deno.test("a group without a quorum holds the others back for a moment only", async () => {
+Deno.test("a group without a quorum delays other groups by at most COMMIT_MS_MAX", async () => {
   const rig = new Rig();
   const [stuck, other] = rig.groups(2);
   stuck.enqueue(100);
@@ -133,7 +133,7 @@ Deno.test("a group without a quorum holds the others back for a moment only", as
   }
 });
 
-Deno.test("while clients are missing proposals wait for the sync under way, and for no second one", async () => {
+Deno.test("an incomplete batch waits for the sync in flight but not for a second sync", async () => {
   const rig = new Rig();
   const [a, b] = rig.groups(2);
   a.enqueue(8);
@@ -148,13 +148,17 @@ Deno.test("while clients are missing proposals wait for the sync under way, and 
   rig.log.end();
   rig.turn();
   await rig.run(2);
-  assertEquals([a.batches, b.batches], [[8, 1], [1]], "though the log syncs again");
+  assertEquals(
+    [a.batches, b.batches],
+    [[8, 1], [1]],
+    "the batch must not wait for the second sync",
+  );
   a.enqueue(1);
   rig.turn(a);
   assertEquals(a.batches, [8, 1]);
 });
 
-Deno.test("a round with all clients waits for no sync: the followers' disks are idle", () => {
+Deno.test("a full batch does not wait for the sync in flight", () => {
   const rig = new Rig();
   const [a, b] = rig.groups(2);
   rig.log.isSyncing = true;
@@ -168,7 +172,7 @@ Deno.test("a round with all clients waits for no sync: the followers' disks are 
   assertEquals([a.batches, b.batches], [[1, 40], [40]]);
 });
 
-Deno.test("while clients come back, no group goes ahead of another one that waits for them", async () => {
+Deno.test("groups linger together while clients are returning", async () => {
   const rig = new Rig();
   const [a, b] = rig.groups(2);
   a.enqueue(20);
@@ -185,7 +189,7 @@ Deno.test("while clients come back, no group goes ahead of another one that wait
   assertEquals([a.batches, b.batches], [[20, 6], [5]]);
 });
 
-Deno.test("a group that ends while others look for more leaves them nothing to wait for", async () => {
+Deno.test("a group that stops during a linger does not block other groups", async () => {
   const rig = new Rig();
   const [a, b] = rig.groups(2);
   a.enqueue(9);
@@ -202,7 +206,7 @@ Deno.test("a group that ends while others look for more leaves them nothing to w
   assertEquals(b.batches, [1]);
 });
 
-Deno.test("a group that may not propose for a while leaves the others nothing to wait for", async () => {
+Deno.test("a group that temporarily cannot propose does not block other groups", async () => {
   const rig = new Rig();
   const [a, b] = rig.groups(2);
   a.enqueue(9);

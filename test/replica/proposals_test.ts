@@ -28,7 +28,7 @@ Deno.test("a proposal that is applied at its index and term gets the result", ()
   assertEquals(proposals.waiting, 0);
 });
 
-Deno.test("a full queue refuses: not applied", () => {
+Deno.test("a proposal rejected by a full queue is not applied", () => {
   const { proposals } = withOne();
   const outcomes: ProposalOutcome<string>[] = [];
   proposals.addCommand(new Uint8Array(95), 1000, (outcome) => outcomes.push(outcome), false);
@@ -44,13 +44,13 @@ Deno.test("a proposal withdrawn from the queue at its deadline was not applied",
   assertEquals(proposals.take(), []);
 });
 
-Deno.test("a proposal that the core does not take was not applied", () => {
+Deno.test("a proposal that the core rejects was not applied", () => {
   const { proposals, outcomes } = withOne();
   proposals.refuse(proposals.take(), "not-leader");
   assertEquals(outcomes, [{ kind: "none", reason: "not-leader" }]);
 });
 
-Deno.test("an entry of another term committed at its index proves that it was not applied", () => {
+Deno.test("a proposal was not applied if an entry of another term commits at its index", () => {
   const { proposals, outcomes } = appended();
   proposals.applied(10, 6, "somebody else's");
   assertEquals(outcomes, [{ kind: "none", reason: "superseded" }]);
@@ -79,7 +79,7 @@ Deno.test("a stop leaves queued proposals not applied and appended ones unknown"
   assertEquals(open.outcomes.map(({ kind }) => kind), ["unknown"]);
 });
 
-Deno.test("truncation alone proves nothing: an index proposed again keeps both waiters", () => {
+Deno.test("proposing again at the same index keeps both waiters until that index commits", () => {
   const { proposals, outcomes } = appended();
   const later: ProposalOutcome<string>[] = [];
   proposals.addCommand(DATA, 1000, (outcome) => later.push(outcome), false);
@@ -102,7 +102,7 @@ function sharing(deadlines: readonly number[]) {
   return { proposals, outcomes };
 }
 
-Deno.test("of changes that share an entry each gets its own result, and its own fate at its deadline", () => {
+Deno.test("each change in a batched entry has its own result and deadline", () => {
   const { proposals, outcomes } = sharing([1000, 2000, 3000]);
   const batch = proposals.take();
   assertEquals([batch.length, batch[0].parts.length], [1, 3]);
@@ -117,7 +117,7 @@ Deno.test("of changes that share an entry each gets its own result, and its own 
   assertEquals(proposals.waiting, 0);
 });
 
-Deno.test("a change that is told that it was not applied is in no entry", () => {
+Deno.test("a change reported as not applied is excluded from the batched entry", () => {
   const { proposals, outcomes } = sharing([1000, 500, 1000]);
   proposals.expire(500);
   assertEquals(outcomes[1], [{ kind: "none", reason: "timeout" }]);
@@ -126,14 +126,14 @@ Deno.test("a change that is told that it was not applied is in no entry", () => 
   assertEquals(keys.map((command) => "key" in command && command.key), ["key-0", "key-2"]);
 });
 
-Deno.test("an entry of many changes that another one replaced was not applied, for none of them", () => {
+Deno.test("all changes in a superseded batched entry are reported as not applied", () => {
   const { proposals, outcomes } = sharing([1000, 1000]);
   proposals.appended(proposals.take(), 5, 10);
   proposals.applied(10, 6, "somebody else's");
   for (const told of outcomes) assertEquals(told, [{ kind: "none", reason: "superseded" }]);
 });
 
-Deno.test("commands that are queued together are one proposal, and only those that come too much are refused", () => {
+Deno.test("consecutive commands are merged and only those over the queue limit are rejected", () => {
   const proposals = new Proposals<string>(250);
   const outcomes = ["a", "b", "a", "c", "d"].map((name, i) => {
     const told: ProposalOutcome<string>[] = [];
@@ -160,7 +160,7 @@ Deno.test("commands that are queued together are one proposal, and only those th
   assertEquals(proposals.waiting, 0);
 });
 
-Deno.test("what came together counts as one request, and keeps commands on either side apart", () => {
+Deno.test("a multi-change proposal counts as one request and keeps its position in the queue", () => {
   const proposals = new Proposals<string>(10_000);
   const envelope = (key: string) => ({ timeMs: 0, command: { kind: "delete", key } as const });
   const settle = () => {};

@@ -28,7 +28,7 @@ function fillUp(rounds: ReadRounds, member: (name: string) => RoundMember): (() 
   return ends;
 }
 
-Deno.test("three joint rounds are in flight; the end of one lets the next begin, with all who wait", () => {
+Deno.test("at most three rounds are in flight, and all waiting groups share the next round", () => {
   const { rounds, asked, member } = rig();
   const ends = fillUp(rounds, () => member("filler"));
   assertEquals(ends.length, 3);
@@ -51,7 +51,7 @@ Deno.test("three joint rounds are in flight; the end of one lets the next begin,
   assertEquals(asked.includes("a"), true);
 });
 
-Deno.test("a joint round without an answer counts no more after a while", async () => {
+Deno.test("an unanswered round stops counting toward the limit after a timeout", async () => {
   const { scheduler, rounds, asked, member } = rig();
   const ends = fillUp(rounds, member);
   const late = member("late");
@@ -69,7 +69,7 @@ Deno.test("a joint round without an answer counts no more after a while", async 
   assertEquals(asked, []);
 });
 
-Deno.test("a group that holds its reads is asked again when it said, or comes along when another begins", async () => {
+Deno.test("a lingering group is woken after its delay or joins a round that another group starts", async () => {
   const { scheduler, rounds, asked, member } = rig();
   const [a, b] = [member("a"), member("b")];
   assertEquals(rounds.begin(a, 4), undefined);
@@ -81,7 +81,7 @@ Deno.test("a group that holds its reads is asked again when it said, or comes al
   over();
 });
 
-Deno.test("who comes after the round that it was invited to begins one that counts", () => {
+Deno.test("a group whose invitation has expired starts a new round that counts toward the limit", () => {
   const { rounds, member } = rig();
   const [a, b] = [member("a"), member("b")];
   rounds.want(b);

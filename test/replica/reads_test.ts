@@ -17,7 +17,7 @@ function round(reads: Reads, nowMs: number, over = () => {}): number {
   return reads.dueInMs(nowMs) === undefined ? 0 : reads.beginRound(nowMs, over);
 }
 
-Deno.test("a round waits up to 1 ms for the clients of the previous one, and a lone client for nobody", () => {
+Deno.test("a round lingers up to 1 ms for the previous round's clients, but not for a single client", () => {
   const reads = new Reads(100);
   reader(reads);
   assertEquals(reads.dueInMs(0), 0);
@@ -35,7 +35,7 @@ Deno.test("a round waits up to 1 ms for the clients of the previous one, and a l
   assertEquals(reads.dueInMs(6), 0);
 });
 
-Deno.test("a read that comes after a round began waits for the next one", () => {
+Deno.test("a read that arrives after a round started waits for the next round", () => {
   const reads = new Reads(100);
   const early = reader(reads);
   const first = round(reads, 0);
@@ -68,7 +68,7 @@ Deno.test("a later round's confirmation confirms the rounds before it", () => {
   assertEquals([first, second], [["ready"], ["ready"]]);
 });
 
-Deno.test("no more than three rounds are in flight, until one is late", () => {
+Deno.test("at most three rounds are in flight until a retry is due", () => {
   const reads = new Reads(100);
   const early = [0, 1, 2].map(() => {
     const outcomes = reader(reads);
@@ -86,7 +86,7 @@ Deno.test("no more than three rounds are in flight, until one is late", () => {
   assertEquals(reads.pending, 0);
 });
 
-Deno.test("reads are served though every answer takes longer than the time after which they are asked again", () => {
+Deno.test("reads are served when the round-trip time exceeds the retry interval", () => {
   const reads = new Reads(100);
   const outcomes = reader(reads);
   const roundTripMs = 730;
@@ -102,7 +102,7 @@ Deno.test("reads are served though every answer takes longer than the time after
   assertEquals(doneMs, roundTripMs);
 });
 
-Deno.test("rounds that nobody answers stay bounded, and lose no read", () => {
+Deno.test("the number of unanswered rounds is bounded without losing any read", () => {
   const reads = new Reads(100);
   const outcomes: ReadOutcome[][] = [];
   let last = 0;
@@ -116,7 +116,7 @@ Deno.test("rounds that nobody answers stay bounded, and lose no read", () => {
   assertEquals(outcomes.flat(), Array.from({ length: 50 }, () => "ready"));
 });
 
-Deno.test("lost leadership refuses what is not confirmed and keeps what is", () => {
+Deno.test("losing leadership rejects unconfirmed reads and keeps confirmed reads", () => {
   const reads = new Reads(100);
   const confirmed = reader(reads);
   reads.confirmed(round(reads, 0), 9, 5);
@@ -129,7 +129,7 @@ Deno.test("lost leadership refuses what is not confirmed and keeps what is", () 
   assertEquals(confirmed, ["ready"]);
 });
 
-Deno.test("a read past its deadline is told so, wherever it waits", () => {
+Deno.test("a read times out at its deadline in every stage", () => {
   const reads = new Reads(100);
   const outcomes = [reader(reads, 10)];
   reads.confirmed(round(reads, 0), 9, 5);
@@ -140,7 +140,7 @@ Deno.test("a read past its deadline is told so, wherever it waits", () => {
   assertEquals(outcomes, [["timeout"], ["timeout"], ["timeout"]]);
 });
 
-Deno.test("a full queue refuses, a stop ends every wait", () => {
+Deno.test("a full queue rejects reads and stop() rejects queued reads", () => {
   const reads = new Reads(1);
   const first = reader(reads);
   assertEquals(reader(reads), ["overloaded"]);
@@ -148,7 +148,7 @@ Deno.test("a full queue refuses, a stop ends every wait", () => {
   assertEquals(first, ["not-leader"]);
 });
 
-Deno.test("every round is over once, whether it was answered, joined to a later one or refused", () => {
+Deno.test("each round's callback runs once, whether it is confirmed, merged or abandoned", () => {
   const reads = new Reads(100);
   const over: number[] = [];
   let begun = 0;
@@ -162,7 +162,7 @@ Deno.test("every round is over once, whether it was answered, joined to a later 
   reads.confirmed(answered, 3, 3);
   assertEquals(over, [1]);
   for (let i = 1; i <= 17; i++) begin(200 * i);
-  assertEquals(over, [1, 2], "sixteen are kept");
+  assertEquals(over, [1, 2], "sixteen rounds are retained");
   reads.lostLeadership();
   reads.stop("stopping");
   assertEquals(over, Array.from({ length: begun }, (_, i) => i + 1));

@@ -27,7 +27,7 @@ function isTakenAfter(logBytes: number, sizeBytes: number | undefined): boolean 
   return taken;
 }
 
-Deno.test("a large state waits for as many bytes of log as its last snapshot had", () => {
+Deno.test("a snapshot is due once the log exceeds both the threshold and the last snapshot's size", () => {
   assertEquals([isTakenAfter(99, undefined), isTakenAfter(100, undefined)], [false, true]);
   assertEquals([isTakenAfter(99, 50), isTakenAfter(100, 50)], [false, true]);
   assertEquals([isTakenAfter(999, 1000), isTakenAfter(1000, 1000)], [false, true]);

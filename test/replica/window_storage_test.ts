@@ -61,13 +61,13 @@ class Fixture {
   }
 }
 
-Deno.test("trim() keeps no more than the window while nobody needs a snapshot", () => {
+Deno.test("trim() keeps the cache within bytesMax when no follower needs a snapshot", () => {
   const log = new Fixture();
   log.growTo(1000);
   assertEquals(log.kept <= 10, true);
 });
 
-Deno.test("trim() keeps what follows a snapshot until the follower that was promised it has caught up", () => {
+Deno.test("trim() retains the entries after a snapshot until its recipient has caught up", () => {
   const log = new Fixture();
   log.growTo(50);
   assertEquals(log.storage.snapshot(FOLLOWER), null);
@@ -86,7 +86,7 @@ Deno.test("trim() keeps what follows a snapshot until the follower that was prom
   assertEquals(log.kept <= 10, true);
 });
 
-Deno.test("trim() gives up whom the larger bound does not help, and who is gone or follows no more", () => {
+Deno.test("trim() stops retaining entries beyond helpingBytesMax or for a lost or removed follower", () => {
   for (
     const end of [
       (log: Fixture) => log.growTo(400),
@@ -102,6 +102,6 @@ Deno.test("trim() gives up whom the larger bound does not help, and who is gone 
     assertEquals(log.storage.firstIndex(), 51);
     end(log);
     log.growTo(log.storage.lastIndex() + 1);
-    assertEquals(log.kept <= 11, true, `${log.kept} are kept`);
+    assertEquals(log.kept <= 11, true, `${log.kept} entries are cached`);
   }
 });

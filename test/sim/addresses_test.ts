@@ -128,7 +128,7 @@ for (const isHome of [false, true]) {
       });
       assertMatch(
         cluster.failures.pop()!,
-        /^n2: another process runs as this node and began later/,
+        /^n2: a newer process is running as this node/,
       );
       assertEquals([original.life, cluster.failures.length], [undefined, 0]);
       await cluster.until("the copy is ready", LIMIT_MS, isReady);

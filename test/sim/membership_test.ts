@@ -101,7 +101,7 @@ Deno.test("what would cost a partition its quorum, or the last copy, is refused 
     for (const action of ["remove", "drain"]) {
       const { status, json } = await change({ action, node: "n1" });
       assertEquals(status, 409, action);
-      assertMatch(json.detail, /^n1 can't go now: partition \d+ could not leave it: /);
+      assertMatch(json.detail, /^n1 can't go now: partition \d+ cannot be moved off the node: /);
     }
     assertEquals((await change({ action: "remove", node: "nobody" })).status, 404);
     assertEquals((await change({ action: "remove", node: "n2" })).status, 200);
@@ -140,14 +140,18 @@ async function moveByHand(seed: number): Promise<void> {
     await refused({ from: holders[0], to: "x" }, 404, /no member x/);
     await refused({ from: holders[0], to: free }, 404, /no partition 99/, 99);
     await refused({ from: free, to: holders[0] }, 409, /holds no voter/);
-    await refused({ from: holders[0], to: holders[1] }, 409, /holds a voter of the partition/);
+    await refused(
+      { from: holders[0], to: holders[1] },
+      409,
+      /already has a voter of the partition/,
+    );
     const lost = cluster.nodes.find(({ name }) => name === free)!;
     lost.crash();
     await cluster.until("its silence is noticed", 10_000, () => {
       const { reachable, gossip } = cluster.view(asked).members.find(({ name }) => name === free)!;
       return !reachable && gossip !== "alive";
     });
-    await refused({ from: holders[0], to: free }, 409, /out of reach/);
+    await refused({ from: holders[0], to: free }, 409, /is unreachable/);
     lost.start();
     await cluster.until(
       "it is back",

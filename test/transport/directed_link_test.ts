@@ -12,7 +12,7 @@ import { Incarnation } from "../sim/clock.ts";
 /** Size of a pong frame, the only frame sent in a link's reverse direction. */
 const PONG_FRAME_BYTES = 20;
 
-Deno.test("what a node says crosses only the link that it dialled: cut, nothing crosses", async () => {
+Deno.test("cutting a directed link blocks all traffic in that direction only", async () => {
   const bench = new TestBench(1);
   const [a, b, c] = await bench.cluster("a", "b", "c");
   const ab = bench.network.link("a", "b");
@@ -34,12 +34,12 @@ Deno.test("what a node says crosses only the link that it dialled: cut, nothing 
   assertEquals([b.marksFrom("a"), b.datagrams, b.ran], [[1], [], []]);
   assertEquals((ba.backwardBytes - pongBytes) % PONG_FRAME_BYTES, 0, "only pongs came back");
   assert(ba.backwardBytes - pongBytes <= 31 * PONG_FRAME_BYTES);
-  assertEquals(a.marksFrom("b").length, 300, "the other direction is not touched");
+  assertEquals(a.marksFrom("b").length, 300, "the other direction must be unaffected");
   assertEquals(b.transport.isUp("a"), true);
   assertEquals(c.transport.isUp("a") && c.transport.isUp("b"), true);
 });
 
-Deno.test("one direction of packets lost takes down both links, and heals", async () => {
+Deno.test("one-way packet loss takes down both links until it is healed", async () => {
   const bench = new TestBench(2);
   const [a, b] = await bench.cluster("a", "b");
   bench.network.dropPackets("a", "b");
@@ -49,7 +49,7 @@ Deno.test("one direction of packets lost takes down both links, and heals", asyn
   await bench.linked([a, b]);
 });
 
-Deno.test("a dial override puts a proxy into one directed link and into control calls", async () => {
+Deno.test("a dial override routes one directed link and control calls through a proxy", async () => {
   const bench = new TestBench(3);
   const proxyNetwork = bench.network.forNode(new Incarnation(bench.scheduler, "proxy"));
   const relay = new Relay(proxyNetwork, "b:1");
@@ -68,7 +68,7 @@ Deno.test("a dial override puts a proxy into one directed link and into control 
   b.sendMark("a", 2);
   await bench.scheduler.runFor(50);
   assertEquals([b.marksFrom("a"), a.marksFrom("b")], [[1], [2]]);
-  assertEquals(bench.network.link("a", "b").forwardBytes, 0, "all of it took the proxy");
+  assertEquals(bench.network.link("a", "b").forwardBytes, 0, "all traffic must use the proxy");
   const before = relay.forwardBytes;
   await bench.scheduler.settle(a.transport.callAddress("b:1", new Uint8Array([1]), 500));
   assert(relay.forwardBytes > before);
@@ -78,7 +78,7 @@ Deno.test("a dial override puts a proxy into one directed link and into control 
   assertEquals([a.transport.isUp("b"), b.transport.isUp("a")], [false, true]);
 });
 
-Deno.test("over loopback TCP: links, a request, a large datagram, and a cut directed link", async () => {
+Deno.test("loopback TCP carries messages, requests and large datagrams, and detects a cut link", async () => {
   const network = new DenoNetwork();
   const arrived: string[] = [];
   const change = { wake: () => {} };

@@ -48,7 +48,7 @@ function holdWrites(node: TestNode): { release: () => void; held: () => number }
   };
 }
 
-Deno.test("a request is answered, or the handler's failure is unknown", async () => {
+Deno.test("a request returns the handler's response, or unknown if the handler fails", async () => {
   const bench = new TestBench(1);
   const [a, b] = await bench.cluster("a", "b");
   b.onRequest = (got, budgetMs) => {
@@ -86,7 +86,7 @@ Deno.test("a request withdrawn from the queue is not sent and never runs", async
   assertEquals(b.log.of("link from peer closed"), []);
 });
 
-Deno.test("a withdrawn request leaves a frame that says nothing", () => {
+Deno.test("a withdrawn request becomes a Void frame", () => {
   const queue = new SendQueue(1_000_000);
   const requests = new OutstandingRequests();
   const results: CallResult[] = [];
@@ -142,10 +142,10 @@ Deno.test("a request that arrives twice runs once", async () => {
   }
   await bench.scheduler.runFor(50);
   assertEquals(b.ran, [1, 2, 3]);
-  assertEquals(b.log.of("repeated request dropped").length, 3);
+  assertEquals(b.log.of("dropped a duplicate forwarded request").length, 3);
 });
 
-Deno.test("a request whose write has begun is unknown when its budget ends, and may have run", async () => {
+Deno.test("a sent request is unknown when its deadline passes", async () => {
   const bench = new TestBench(3);
   const [a, b] = await bench.cluster("a", "b");
   b.onRequest = () => new Promise(() => {});
@@ -175,7 +175,7 @@ Deno.test("when a link breaks, sent requests are unknown and queued ones not sen
   assertEquals(results.map((result) => result.kind), ["unknown", "not-sent"]);
 });
 
-Deno.test("an answer waits for the link to the asker", async () => {
+Deno.test("a response is buffered until the link to the requester is up", async () => {
   const bench = new TestBench(9);
   const [a, b] = await bench.cluster("a", "b");
   bench.network.refuse("b", "a");
@@ -186,7 +186,7 @@ Deno.test("an answer waits for the link to the asker", async () => {
   assertEquals(await bench.scheduler.settle(asked, 1500), { kind: "answered", body: body(1) });
 });
 
-Deno.test("when an answer may be lost with its link, what may run twice is told at once", async () => {
+Deno.test("a repeatable request fails immediately when its response link is lost", async () => {
   const bench = new TestBench(10);
   const [a, b] = await bench.cluster("a", "b");
   bench.network.blackhole("b", "a");
@@ -200,7 +200,7 @@ Deno.test("when an answer may be lost with its link, what may run twice is told 
   assertEquals((await bench.scheduler.settle(once)).kind, "unknown");
 });
 
-Deno.test("what is sent into a blackhole is unknown, and dropped when it arrives too late", async () => {
+Deno.test("a request delayed by a blackhole is unknown and is dropped if it arrives too late", async () => {
   const bench = new TestBench(5);
   const [a, b] = await bench.cluster("a", "b");
   await bench.scheduler.runFor(300);
@@ -212,20 +212,20 @@ Deno.test("what is sent into a blackhole is unknown, and dropped when it arrives
   bench.network.healAll();
   assertEquals(await bench.scheduler.settle(inTime), { kind: "answered", body: body(2) });
   await bench.scheduler.runFor(100);
-  assertEquals(b.ran, [2], "an expired request is not begun");
+  assertEquals(b.ran, [2], "an expired request must not start");
 });
 
-Deno.test("what a dead machine may have got is unknown within a second or so", async () => {
+Deno.test("a request to a dead machine is unknown within one second", async () => {
   const bench = new TestBench(6);
   const [a, b] = await bench.cluster("a", "b");
   b.incarnation.kill({ silently: true });
   const startedMs = bench.scheduler.nowMs;
   const result = await bench.scheduler.settle(a.transport.request("b", body(1), 60_000));
   assertEquals(result.kind, "unknown");
-  assert(bench.scheduler.nowMs - startedMs <= 1000, "the link's silence ends the wait");
+  assert(bench.scheduler.nowMs - startedMs <= 1000, "the keepalive timeout must end the wait");
 });
 
-Deno.test("an answer for an earlier life of the asker reaches nobody", async () => {
+Deno.test("a response for an earlier incarnation of the requester is discarded", async () => {
   const bench = new TestBench(7);
   const [a, b] = await bench.cluster("a", "b");
   const answers: (() => void)[] = [];
@@ -244,7 +244,7 @@ Deno.test("an answer for an earlier life of the asker reaches nobody", async () 
   assertEquals(await bench.scheduler.settle(fresh), { kind: "answered", body: body(102) });
 });
 
-Deno.test("under lost links, blackholes and pauses each request runs at most once, and not at all if not sent", async () => {
+Deno.test("under random faults a request runs at most once, and never if reported as not sent", async () => {
   const seen = { answered: 0, "not-sent": 0, unknown: 0, unknownThatRan: 0 };
   for (let seed = 1; seed <= 15; seed++) {
     const bench = new TestBench(seed, { splitChance: 0.3 });
@@ -279,16 +279,18 @@ Deno.test("under lost links, blackholes and pauses each request runs at most onc
       const ran = runs.get(id) ?? 0;
       assert(ran <= 1, `seed ${seed}: request ${id} ran ${ran} times`);
       seen[result.kind] += 1;
-      if (result.kind === "answered") assertEquals(ran, 1, `seed ${seed}: ${id} was answered`);
-      else if (result.kind === "not-sent") assertEquals(ran, 0, `seed ${seed}: ${id} did run`);
-      else seen.unknownThatRan += ran;
+      if (result.kind === "answered") {
+        assertEquals(ran, 1, `seed ${seed}: request ${id} got a response`);
+      } else if (result.kind === "not-sent") {
+        assertEquals(ran, 0, `seed ${seed}: request ${id} ran but was reported as not sent`);
+      } else seen.unknownThatRan += ran;
     }
   }
   assert(seen.answered > 500 && seen["not-sent"] > 500, JSON.stringify(seen));
   assert(seen.unknownThatRan > 50 && seen.unknown > seen.unknownThatRan, JSON.stringify(seen));
 });
 
-Deno.test("each request ends at its own deadline, whatever the others' are", async () => {
+Deno.test("each request times out at its own deadline", async () => {
   const bench = new TestBench(4);
   const [a, b] = await bench.cluster("a", "b");
   b.onRequest = () => new Promise(() => {});

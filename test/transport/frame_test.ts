@@ -32,7 +32,7 @@ function readFrames(reader: FrameReader, stream: Uint8Array, pieceBytes: () => n
   return frames;
 }
 
-Deno.test("FrameReader gives back all frames, whatever the pieces they come in", () => {
+Deno.test("FrameReader decodes all frames however the stream is split", () => {
   const payload = fc.oneof(
     { weight: 9, arbitrary: fc.uint8Array({ maxLength: 400 }) },
     fc.integer({ min: 0, max: LARGE_PAYLOAD_BYTES * 3 }).map((size) =>
@@ -57,7 +57,7 @@ Deno.test("FrameReader gives back all frames, whatever the pieces they come in",
   );
 });
 
-Deno.test("FrameReader notices every flipped bit of a frame", () => {
+Deno.test("FrameReader detects every single-bit error in a frame", () => {
   const out = new FrameWriter();
   out.append(FrameType.Datagram, new SeededRandom(1).bytes(40));
   const good = out.view().slice();
@@ -69,7 +69,7 @@ Deno.test("FrameReader notices every flipped bit of a frame", () => {
   }
 });
 
-Deno.test("FrameReader refuses an oversized frame before it reads or allocates any of it", () => {
+Deno.test("FrameReader rejects an oversized frame from its header alone", () => {
   const header = new Uint8Array(FRAME_HEADER_BYTES);
   const view = new DataView(header.buffer);
   view.setUint32(0, 1025);
@@ -79,7 +79,7 @@ Deno.test("FrameReader refuses an oversized frame before it reads or allocates a
   assertThrows(() => readFrames(reader, header, () => 99), CodecError, "oversized");
 });
 
-Deno.test("a withdrawn frame becomes one that its reader skips; others stay", () => {
+Deno.test("withdrawing a frame voids it without affecting other frames", () => {
   const out = new FrameWriter();
   out.append(FrameType.Request, new Uint8Array([1]));
   const offset = out.append(FrameType.Request, new Uint8Array([2, 2]));
@@ -94,7 +94,7 @@ Deno.test("a withdrawn frame becomes one that its reader skips; others stay", ()
   ]);
 });
 
-Deno.test("SendQueue writes in order, in few batches, pings first, and keeps its bound", () => {
+Deno.test("SendQueue preserves order, sends pings first and stays within its limit", () => {
   const random = new SeededRandom(3);
   for (let round = 0; round < 20; round++) {
     const limitBytes = 2_000_000;

@@ -18,15 +18,19 @@ async function refusal(dialler: NodeSettings, acceptor: NodeSettings) {
   assertEquals(a.transport.isHeard("b"), false);
   assertEquals(a.events, []);
   const failures = b.log.of("cannot link to peer");
-  assert(failures.length >= 2, "it goes on trying");
-  assertEquals(failures.filter(({ level }) => level === "warn").length, 1, "but says so once");
+  assert(failures.length >= 2, "the dialler must keep retrying");
+  assertEquals(
+    failures.filter(({ level }) => level === "warn").length,
+    1,
+    "the dialler must warn only once",
+  );
   return {
     atDialler: String(failures[0].fields.reason),
     atAcceptor: String(a.log.of("peer connection refused")[0]?.fields.reason ?? ""),
   };
 }
 
-Deno.test("a foreign cluster is refused with the reason on both sides", async () => {
+Deno.test("a node from another cluster is rejected and both sides log the reason", async () => {
   const { atDialler, atAcceptor } = await refusal({ clusterId: "x" }, { clusterId: "y" });
   for (const text of [atDialler, atAcceptor]) {
     assertStringIncludes(text, `"y"`);
@@ -34,22 +38,22 @@ Deno.test("a foreign cluster is refused with the reason on both sides", async ()
   }
 });
 
-Deno.test("a wrong, missing or unexpected secret is refused", async () => {
+Deno.test("a wrong, missing or unexpected secret is rejected", async () => {
   for (const [dialler, acceptor] of [["x", "y"], ["", "y"], ["x", ""]]) {
     const { atDialler, atAcceptor } = await refusal({ secret: dialler }, { secret: acceptor });
     assertStringIncludes(atDialler, "secret");
-    assertStringIncludes(atAcceptor, "refused by the peer (secret)");
+    assertStringIncludes(atAcceptor, "rejected by the peer (secret)");
   }
 });
 
-Deno.test("without a secret on either side nodes link", async () => {
+Deno.test("nodes link when neither has a secret", async () => {
   const bench = new TestBench(2);
   const nodes = [await bench.node("a", { secret: "" }), await bench.node("b", { secret: "" })];
   bench.introduce(nodes);
   await bench.linked(nodes);
 });
 
-Deno.test("a node of no cluster neither links nor is linked to until it has one", async () => {
+Deno.test("a node cannot link in either direction until it is in a cluster", async () => {
   assertStringIncludes((await refusal({ clusterId: "" }, {})).atDialler, "no cluster yet");
   assertStringIncludes((await refusal({}, { clusterId: "" })).atDialler, "no cluster yet");
   const bench = new TestBench(3);
@@ -61,12 +65,12 @@ Deno.test("a node of no cluster neither links nor is linked to until it has one"
   await bench.linked([a, b]);
 });
 
-Deno.test("an address where another node answers is refused by name", async () => {
+Deno.test("a link to the wrong node is rejected and the error names that node", async () => {
   const { atDialler } = await refusal({}, { nodeId: "other" });
   assertStringIncludes(atDialler, "other");
 });
 
-Deno.test("a node that is told its own address for another one's is refused by itself", async () => {
+Deno.test("a node that dials its own address for another node rejects the link", async () => {
   const bench = new TestBench(4);
   const a = await bench.node("a");
   a.transport.setPeers([{ nodeId: "b", address: a.address }, { nodeId: "a", address: a.address }]);
@@ -98,7 +102,7 @@ async function sendRaw(frames: (out: FrameWriter) => void): Promise<string> {
   return String(lines[0].fields.reason);
 }
 
-Deno.test("another protocol version is refused by name, whatever follows it", async () => {
+Deno.test("an unsupported protocol version is reported without parsing the rest of HELLO", async () => {
   const reason = await sendRaw((out) => {
     out.open(FrameType.Hello);
     out.payload.u32(0x504e544e).u16(99).raw(new Uint8Array(77).fill(0xab));
@@ -117,7 +121,7 @@ const THIS: ProtocolVersions = { oldest: 4, newest: 4 };
 const PREVIOUS: ProtocolVersions = { oldest: 2, newest: 3 };
 const NEXT: ProtocolVersions = { oldest: 4, newest: 5 };
 
-Deno.test("programs of neighbouring versions link by what both speak, whoever dials", async () => {
+Deno.test("nodes of adjacent versions negotiate their newest common version in both directions", async () => {
   const bench = new TestBench(6);
   const a = await bench.node("a", { protocol: { oldest: 3, newest: 4 } });
   const b = await bench.node("b", { protocol: PREVIOUS });
@@ -128,7 +132,11 @@ Deno.test("programs of neighbouring versions link by what both speak, whoever di
   await bench.linked([a, b]);
   await bench.linked([a, c]);
   assertEquals([linkedBy(a).toSorted(), linkedBy(b), linkedBy(c)], [[3, 4], [3], [4]]);
-  assertEquals(a.log.of("cannot link to peer"), [], "looking for a version is no failure");
+  assertEquals(
+    a.log.of("cannot link to peer"),
+    [],
+    "version negotiation must not be logged as a failure",
+  );
   a.sendMark("b", 17);
   b.sendMark("a", 18);
   await bench.scheduler.runFor(100);
@@ -140,7 +148,7 @@ Deno.test("programs of neighbouring versions link by what both speak, whoever di
   assertEquals(await bench.scheduler.settle(call), Uint8Array.of(8));
 });
 
-Deno.test("a peer that comes back as the next program is linked to by the newer version", async () => {
+Deno.test("a link uses the newer version after the peer is upgraded", async () => {
   const bench = new TestBench(7);
   const a = await bench.node("a", { protocol: NEXT });
   const b = await bench.node("b", { protocol: THIS });
@@ -148,14 +156,14 @@ Deno.test("a peer that comes back as the next program is linked to by the newer 
   await bench.linked([a, b]);
   assertEquals([linkedBy(a), linkedBy(b)], [[4], [4]]);
   b.incarnation.kill();
-  await bench.scheduler.runUntil("b is missed", 5000, () => !a.transport.isUp("b"));
+  await bench.scheduler.runUntil("the link to b is down", 5000, () => !a.transport.isUp("b"));
   const again = await bench.node("b", { protocol: NEXT });
   again.transport.setPeers([{ nodeId: "a", address: a.address }]);
   await bench.linked([a, again]);
   assertEquals([linkedBy(a), linkedBy(again)], [[4, 5], [5]]);
 });
 
-Deno.test("versions with nothing in common are refused by name on both sides", async () => {
+Deno.test("nodes without a common version fail to link and both log the versions", async () => {
   for (const [dialler, acceptor] of [[PREVIOUS, NEXT], [NEXT, PREVIOUS]]) {
     const { atDialler, atAcceptor } = await refusal({ protocol: dialler }, { protocol: acceptor });
     // The acceptor first logs the dialler's newest version. The dialler logs only its last attempt.
@@ -167,7 +175,7 @@ Deno.test("versions with nothing in common are refused by name on both sides", a
   }
 });
 
-Deno.test("strangers who speak something else are turned away", async () => {
+Deno.test("connections that use another protocol are rejected", async () => {
   const http = new TextEncoder().encode("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
   assertStringIncludes(await sendRaw((out) => out.payload.raw(http)), "damaged frame header");
   assertStringIncludes(
@@ -184,7 +192,7 @@ Deno.test("strangers who speak something else are turned away", async () => {
   );
 });
 
-Deno.test("a proof recorded from another handshake is worth nothing", async () => {
+Deno.test("a replayed handshake proof is rejected", async () => {
   const bench = new TestBench(6, { splitChance: 0 });
   const a = await bench.node("a");
   const b = await bench.node("b");
@@ -216,7 +224,7 @@ Deno.test("a proof recorded from another handshake is worth nothing", async () =
   assertEquals(line.fields.code, "secret");
 });
 
-Deno.test("who is refused again and again is told of loudly once a minute, and how often it was", async () => {
+Deno.test("repeated rejections are logged as one warning per minute with a count", async () => {
   const bench = new TestBench(5);
   const a = await bench.node("a", { secret: "x" });
   const b = await bench.node("b", { secret: "y" });

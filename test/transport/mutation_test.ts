@@ -105,7 +105,7 @@ async function exercise(
   return { b, hits: tampering.hits };
 }
 
-Deno.test("damaged bytes close their link with one log line each and never get through", async () => {
+Deno.test("corrupt frames are never delivered and each closes its link with one log line", async () => {
   for (let seed = 1; seed <= 15; seed++) {
     const { b, hits } = await exercise(seed, flipBits);
     // A repeated rejection within one minute is logged at debug level.
@@ -123,7 +123,7 @@ Deno.test("damaged bytes close their link with one log line each and never get t
   }
 });
 
-Deno.test("forged frames with valid checksums are taken or close their link, no more", async () => {
+Deno.test("a mutated frame with valid checksums is either accepted or closes only its link", async () => {
   let closed = 0;
   for (let seed = 1; seed <= 30; seed++) {
     const { b } = await exercise(seed, forge);
@@ -155,7 +155,7 @@ Deno.test("an unknown frame type closes the link and names the type", async () =
   assert(!Object.values(FrameType).includes(200 as never));
 });
 
-Deno.test("a datagram that its handler calls malformed costs the link and nothing else", async () => {
+Deno.test("a datagram that its handler rejects as malformed closes only that link", async () => {
   const bench = new TestBench(2);
   const [a, b] = await bench.cluster("a", "b");
   a.transport.sendDatagram("b", new Uint8Array([BAD_DATAGRAM]));

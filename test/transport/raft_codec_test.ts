@@ -78,7 +78,7 @@ function encode(messages: readonly GroupMessage[], wallMs: number): Uint8Array {
   return writer.take();
 }
 
-Deno.test("readRaftFrame() gives back what was encoded, and owns the data it must", () => {
+Deno.test("Raft frames round-trip and entry data survives reuse of the read buffer", () => {
   const wallMs = fc.double({ noNaN: true, noDefaultInfinity: true });
   fc.assert(fc.property(fc.array(groupMessage), wallMs, fc.boolean(), (messages, wall, owned) => {
     const payload = encode(messages, wall);
@@ -97,7 +97,7 @@ Deno.test("messageBytes() is never less than what is written", () => {
   }));
 });
 
-Deno.test("readRaftFrame() takes any bytes without harm: a frame or a CodecError", () => {
+Deno.test("readRaftFrame() returns a frame or throws CodecError for arbitrary bytes", () => {
   const check = (payload: Uint8Array) => {
     try {
       readRaftFrame(payload, false);
@@ -121,7 +121,7 @@ Deno.test("readRaftFrame() takes any bytes without harm: a frame or a CodecError
   );
 });
 
-Deno.test("messages that only a replica itself may produce neither leave nor enter", () => {
+Deno.test("local message types can be neither encoded nor decoded", () => {
   for (let type = 0; type <= MessageType.Quiesce; type++) {
     if (WIRE_TYPES.includes(type)) continue;
     const message: Message = newMessage(type, 1, 2);

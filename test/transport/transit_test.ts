@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { TransitEstimate } from "../../src/transport/transit.ts";
 
-Deno.test("TransitEstimate tells a late frame without a common clock", () => {
+Deno.test("the delay estimate detects a late frame without synchronized clocks", () => {
   const offsetMs = 123_456_789;
   for (const delayMs of [700, 4_000]) {
     const transit = new TransitEstimate();
@@ -16,7 +16,7 @@ Deno.test("TransitEstimate tells a late frame without a common clock", () => {
   }
 });
 
-Deno.test("TransitEstimate stays small when the clocks go at different speeds", () => {
+Deno.test("the delay estimate stays bounded when clocks run at different rates", () => {
   for (const rate of [0.5, 0.9, 1.1, 2]) {
     const transit = new TransitEstimate();
     for (let sentMs = 0; sentMs < 60_000; sentMs += 100) {

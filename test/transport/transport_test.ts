@@ -45,12 +45,12 @@ Deno.test("Transport carries all kinds of frames between all nodes, in order", a
     const wallMs = a.raft.find((got) => got.from === "b")!.wallMs;
     assert(
       Math.abs(wallMs + 5000 - a.clock.wallMs()) < 1000,
-      "the sender's wall clock comes along",
+      "messages must carry the sender's wall clock",
     );
   }
 });
 
-Deno.test("Transport runs identically from one seed", async () => {
+Deno.test("Transport is deterministic for a given seed", async () => {
   const run = async () => {
     const bench = new TestBench(42, { splitChance: 0.3 });
     const [a] = await bench.cluster("a", "b", "c");
@@ -61,7 +61,7 @@ Deno.test("Transport runs identically from one seed", async () => {
   assertEquals(await run(), await run());
 });
 
-Deno.test("messages to a peer without a link are dropped and requests refused as not begun", async () => {
+Deno.test("without a link, messages are dropped and requests fail as not sent", async () => {
   const bench = new TestBench(1);
   const a = await bench.node("a");
   a.transport.setPeers([{ nodeId: "b", address: "b:1" }]);
@@ -72,7 +72,7 @@ Deno.test("messages to a peer without a link are dropped and requests refused as
   }
 });
 
-Deno.test("a link comes back by itself after its connection broke, and after the peer restarted", async () => {
+Deno.test("a link reconnects after a connection reset and after the peer restarts", async () => {
   const bench = new TestBench(2);
   const [a, b] = await bench.cluster("a", "b");
   bench.network.reset("a", "b");
@@ -89,16 +89,16 @@ Deno.test("a link comes back by itself after its connection broke, and after the
   again.transport.setPeers([{ nodeId: "a", address: "a:1" }]);
   const startedMs = bench.scheduler.nowMs;
   await bench.linked([a, again]);
-  assert(bench.scheduler.nowMs - startedMs < 50, "hearing of the peer ends the pause at once");
+  assert(bench.scheduler.nowMs - startedMs < 50, "an inbound link must cancel the backoff");
   assertEquals(a.count("restarted b"), 1);
   a.sendMark("b", 5);
   await bench.scheduler.runFor(5);
   assertEquals(again.marksFrom("a"), [5]);
   const failures = a.log.of("cannot link to peer").filter((line) => line.level !== "debug");
-  assertEquals(failures.length, 1, "the same failure is told once");
+  assertEquals(failures.length, 1, "a repeated failure must be logged only once");
 });
 
-Deno.test("pauses between attempts grow, within bounds and with jitter", async () => {
+Deno.test("reconnect delays grow up to the backoff limit", async () => {
   const bench = new TestBench(3);
   const a = await bench.node("a");
   const dialledAtMs: number[] = [];
@@ -114,7 +114,7 @@ Deno.test("pauses between attempts grow, within bounds and with jitter", async (
   assert(dialledAtMs.length > 20 && dialledAtMs.length < 60, `${dialledAtMs.length} attempts`);
 });
 
-Deno.test("a silent blackhole is noticed on both sides within a second", async () => {
+Deno.test("both sides detect a blackhole within one second", async () => {
   for (let seed = 1; seed <= 5; seed++) {
     const bench = new TestBench(seed);
     const [a, b, c] = await bench.cluster("a", "b", "c");
@@ -130,7 +130,7 @@ Deno.test("a silent blackhole is noticed on both sides within a second", async (
   }
 });
 
-Deno.test("nodes link over a round trip of 0.9 s, stay linked and call each other", async () => {
+Deno.test("links and control calls work with a round-trip time of 0.9 s", async () => {
   const bench = new TestBench(5);
   const [a, b] = [await bench.node("a"), await bench.node("b")];
   bench.network.slow("a", "b", 450);
@@ -150,7 +150,7 @@ Deno.test("nodes link over a round trip of 0.9 s, stay linked and call each othe
   }
 });
 
-Deno.test("a node that was stopped for a while does not blame its peers", async () => {
+Deno.test("links survive a short process pause and recover after a long pause", async () => {
   const bench = new TestBench(4);
   const [a, b] = await bench.cluster("a", "b");
   a.incarnation.pause();
@@ -165,7 +165,7 @@ Deno.test("a node that was stopped for a while does not blame its peers", async 
   await bench.linked([a, b]);
 });
 
-Deno.test("at the queue's bound Raft messages are dropped and requests refused, nothing grows", async () => {
+Deno.test("a full send queue drops Raft messages and rejects requests", async () => {
   const bench = new TestBench(5);
   const [a, b] = await bench.cluster("a", "b");
   b.incarnation.pause();
@@ -178,7 +178,7 @@ Deno.test("at the queue's bound Raft messages are dropped and requests refused, 
   assertEquals(sent, 31);
   const refused = await a.transport.request("b", data, 500);
   assertEquals(refused.kind, "not-sent");
-  assertEquals(a.transport.sendDatagram("b", body(1)), false, "datagrams stop far earlier");
+  assertEquals(a.transport.sendDatagram("b", body(1)), false, "datagrams have a lower queue limit");
   assertEquals(a.transport.status()[0].droppedMessages, 1);
   b.incarnation.resume();
   await bench.scheduler.runUntil("all to arrive", 5000, () => b.raft.length === sent);
@@ -187,10 +187,10 @@ Deno.test("at the queue's bound Raft messages are dropped and requests refused, 
   let chunks = 0;
   while (a.transport.sendDatagram("b", data.subarray(0, 256 * 1024))) chunks += 1;
   assert(chunks * 256 * 1024 <= DATAGRAM_QUEUE_BYTES_MAX && chunks >= 7);
-  assert(a.sendMark("b", 1), "Raft messages still find room beside a snapshot");
+  assert(a.sendMark("b", 1), "Raft messages must still fit while a snapshot is queued");
 });
 
-Deno.test("everything queued in one turn goes out in one write", async () => {
+Deno.test("everything queued in one turn is sent in one write", async () => {
   const bench = new TestBench(6, { splitChance: 0 });
   const [a, b] = await bench.cluster("a", "b");
   await bench.scheduler.runFor(150);
@@ -209,7 +209,7 @@ Deno.test("everything queued in one turn goes out in one write", async () => {
   assert(bytes < 300 * 40 + 100, `${bytes} bytes for 300 groups`);
 });
 
-Deno.test("setPeers() drops whom it no longer names and follows an address", async () => {
+Deno.test("setPeers() disconnects removed peers and redials changed addresses", async () => {
   const bench = new TestBench(7);
   const [a, b, c] = await bench.cluster("a", "b", "c");
   a.transport.setPeers([{ nodeId: "b", address: b.address }]);
@@ -222,7 +222,7 @@ Deno.test("setPeers() drops whom it no longer names and follows an address", asy
   assertEquals(a.transport.isUp("b"), false);
 });
 
-Deno.test("a control call reaches a node of no cluster, by address alone", async () => {
+Deno.test("a control call reaches a node that is not in a cluster", async () => {
   const bench = new TestBench(8);
   const a = await bench.node("a", { clusterId: "" });
   const b = await bench.node("b", { clusterId: "" });
@@ -237,7 +237,7 @@ Deno.test("a control call reaches a node of no cluster, by address alone", async
   assertEquals(large.length, 2_000_000);
 });
 
-Deno.test("a control call ends at its time limit, whatever the far end does", async () => {
+Deno.test("a control call times out if the peer is unreachable or paused", async () => {
   const bench = new TestBench(9);
   const a = await bench.node("a");
   const b = await bench.node("b");
@@ -250,7 +250,7 @@ Deno.test("a control call ends at its time limit, whatever the far end does", as
   await assertRejects(() => bench.scheduler.settle(call), Error, "no handshake within");
 });
 
-Deno.test("stop() ends requests, listens no more and calls no handler", async () => {
+Deno.test("stop() fails pending requests, stops listening and calls no more handlers", async () => {
   const bench = new TestBench(10);
   const [a, b] = await bench.cluster("a", "b");
   const result = a.transport.request("b", body(1), 1000);
@@ -264,7 +264,7 @@ Deno.test("stop() ends requests, listens no more and calls no handler", async ()
   assertStringIncludes(JSON.stringify(b.log.lines.at(-1)), "refused");
 });
 
-Deno.test("connections that never shake hands are bounded in number and time", async () => {
+Deno.test("connections that never complete a handshake are limited in number and time", async () => {
   const bench = new TestBench(11);
   const a = await bench.node("a");
   const b = await bench.node("b");

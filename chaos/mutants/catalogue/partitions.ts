@@ -52,8 +52,10 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     breaks: "map and configurations agree",
     seenIn: "two operators, or an operator and the balancer, at the same shard",
     file: "src/partition/apply_moves.ts",
-    target:
-      'return refused("move-in-progress", `partition ${entry.partition} is being moved already`);',
+    target: `return refused(
+      "move-in-progress",
+      \`partition \${entry.partition} already has a move in progress\`,
+    );`,
     replacement: "",
   },
   {
@@ -70,7 +72,7 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     breaks: "map and configurations agree",
     seenIn: "Raft §6: the old majority rules until the new configuration is committed",
     file: "src/partition/intent.ts",
-    target: `    return conf.autoLeave ? wait("the joint configuration is being left") : {
+    target: `    return conf.autoLeave ? wait("the group is leaving a joint configuration") : {
       kind: "leaveJoint",
       epoch,
     };`,

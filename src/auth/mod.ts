@@ -1,5 +1,6 @@
 // Authorization that the HTTP, Redis and Deno KV frontends share.
 
+export { ownedService } from "./owned_service.ts";
 export {
   allowsKey,
   allowsRange,

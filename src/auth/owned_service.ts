@@ -1,0 +1,58 @@
+// A decorator of the node's service that marks a principal's writes with their owner. The store
+// keeps idempotency keys, sessions and lease quotas per owner (store/owners.ts).
+
+import { latin1FromBytes, utf8Bytes } from "../base/bytes.ts";
+import { Level } from "../base/levels.ts";
+import type { NodeService } from "../node/service.ts";
+import type { Digest } from "../platform/ports.ts";
+import { OWNER_SIZE_BYTES } from "../store/mod.ts";
+import type { Command, Idempotency, TxnOperation } from "../store/types.ts";
+import type { Scope } from "./scope.ts";
+import { scopedService } from "./scoped_service.ts";
+
+/** Returns the {@linkcode scopedService} of `scope`, with all writes made in its principal's name. */
+export function ownedService(node: NodeService, scope: Scope, digest: Digest): NodeService {
+  const { principal } = scope;
+  const service = scopedService(node, scope);
+  const hash = digest.sha256(utf8Bytes(principal.owner ?? principal.name));
+  const owner = latin1FromBytes(hash.subarray(0, OWNER_SIZE_BYTES));
+  let isSupported = false;
+  // A partition reaches a level only after every node of the cluster knows it, so one is enough.
+  const mayNameOwner = () =>
+    isSupported ||= service.dataPartitions().slice(0, 1)
+      .some((partition) => service.levelOf(partition) >= Level.Owners);
+
+  const ownIdempotency = (idempotency: Idempotency | undefined) =>
+    idempotency !== undefined && mayNameOwner() ? { ...idempotency, owner } : idempotency;
+  const ownLeases = (command: Command): Command => {
+    if (command.kind !== "txn") return command;
+    const uses = (test: (operation: TxnOperation) => boolean) =>
+      command.then.some(test) || command.else.some(test);
+    const prefixes = uses(attachesToEarlierLease) ? principal.prefixes : undefined;
+    const isNeeded = prefixes !== undefined || uses(({ kind }) => kind === "grant");
+    return isNeeded && mayNameOwner() ? { ...command, caller: { owner, prefixes } } : command;
+  };
+
+  return Object.assign(
+    Object.create(service) as NodeService,
+    {
+      write: (command, idempotency, options) =>
+        service.write(ownLeases(command), ownIdempotency(idempotency), options),
+      // A transaction over several partitions cannot use leases.
+      transact: (command, idempotency, options) =>
+        service.transact(command, ownIdempotency(idempotency), options),
+      writeEach: (changes, ...rest) =>
+        service.writeEach(
+          changes.map((change) => ({ ...change, idempotency: ownIdempotency(change.idempotency) })),
+          ...rest,
+        ),
+      clear: (partition, start, end, idempotency, options) =>
+        service.clear(partition, start, end, ownIdempotency(idempotency), options),
+    } satisfies Partial<NodeService>,
+  );
+}
+
+function attachesToEarlierLease(operation: TxnOperation): boolean {
+  const expiry = "expiry" in operation ? operation.expiry : undefined;
+  return expiry?.kind === "lease" && expiry.lease !== 0;
+}

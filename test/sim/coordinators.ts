@@ -55,6 +55,9 @@ export class Coordinators {
   #counted = 0;
   #uncertain = 0;
   readonly #sums = new Set<string>();
+  readonly #tenantSums = new Set<string>();
+  /** Each tenant's latest lease. */
+  readonly #tenantLeases = new Map<string, number>();
   readonly #claims: Claim[] = [];
   /** Guarded writes by their place in the log, with the token they were written under. */
   readonly #guarded: (readonly [applied: number, token: number])[] = [];
@@ -69,6 +72,9 @@ export class Coordinators {
     for (let id = 0; id < (this.#host.options.coordinators ?? 0); id++) {
       this.#begin(() => this.#live(id));
     }
+    const { tokens, coordinators } = this.#host.options;
+    if (!tokens || !coordinators) return;
+    for (const [own, other] of ["ab", "ba"]) this.#begin(() => this.#liveAsTenant(own, other));
   }
 
   /** No new requests, and none is repeated. */
@@ -107,8 +113,60 @@ export class Coordinators {
     }
   }
 
+  /**
+   * Works as one of two tokens that send the same requests under the same idempotency keys. Neither
+   * may get the other's result, or attach a key to the other's lease.
+   */
+  async #liveAsTenant(token: string, other: string): Promise<void> {
+    let calls = 0;
+    const post = async (path: string, document: unknown, headers = {}): Promise<Json> => {
+      const own = { authorization: `Bearer ${token}`, "idempotency-key": `tenant-${++calls}` };
+      const { body } = await this.#request("POST", path, document, { ...own, ...headers });
+      return JSON.parse(body);
+    };
+    const check = (isRight: boolean, what: string, answer: unknown) => {
+      if (!isRight) throw new Error(`tenant ${token}: ${what}: ${JSON.stringify(answer)}`);
+    };
+    const key = `{t}${token}/list`;
+    const items: string[] = [];
+    let condition: Record<string, string> = { "if-none-match": "*" };
+    while (!this.#isStopped) {
+      await this.#http.pause(this.#random.between(0, 4 * PAUSE_MS));
+      const sum = await post(`/key/${encodeURIComponent("{t}shared/count")}/increment`, {});
+      check(sum.value !== undefined && !this.#tenantSums.has(sum.value), "not a new sum", sum);
+      this.#tenantSums.add(sum.value);
+
+      const put = { op: "put", key: `{t}${token}/leased`, value: "v" };
+      const grant = { op: "grant", key: `{t}${token}/`, ttl: 5 };
+      const granted = await post("/txn", { then: [grant, { ...put, lease: "new" }] });
+      check(granted.succeeded, "no lease of its own", granted);
+      this.#tenantLeases.set(token, granted.revision);
+      const lease = this.#tenantLeases.get(other) ?? 1;
+      const attached = await post("/txn", { then: [{ ...put, lease }] });
+      check(attached.code === "no-lease", "attached to a foreign lease", attached);
+
+      // A long value, which comparisons and reads in the log see as its document.
+      items.push(String(calls));
+      const headers = { ...condition, "content-type": "application/x-redis-list+json" };
+      const added = await post(`/key/${encodeURIComponent(key)}/items`, items.slice(-1), headers);
+      condition = { "if-match": `"${added.revision}"` };
+      const value = JSON.stringify(items);
+      const read = await post("/txn", {
+        if: [{ key, value }],
+        then: [{ op: "get", key }, { op: "increment", key: `{t}${token}/reads` }],
+      });
+      const isShown = read.replayed || JSON.stringify(read.results?.[0]?.record?.value) === value;
+      check(read.succeeded && isShown, "not the list's document", read);
+    }
+  }
+
   /** Repeats the request until it is decided. */
-  async #request(method: string, path: string, document?: unknown): Promise<Answer> {
+  async #request(
+    method: string,
+    path: string,
+    document?: unknown,
+    extraHeaders: Record<string, string> = {},
+  ): Promise<Answer> {
     const { scheduler, trace } = this.#host;
     const body = document === undefined ? undefined : JSON.stringify(document);
     const key = `coordinator-${++this.#calls}`;
@@ -117,6 +175,7 @@ export class Coordinators {
       headers["content-type"] = "application/json";
       headers["content-length"] = String(body.length);
     }
+    Object.assign(headers, extraHeaders);
     trace.note(scheduler.nowMs, key, `${method} ${path} ${body ?? ""}`);
     while (!this.#isStopped) {
       const node = this.#random.pick(this.#host.nodes.filter(({ retired }) => !retired));

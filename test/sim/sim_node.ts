@@ -17,6 +17,7 @@ import { NO_QUOTA_BYTES, SimDisk, type SimDiskOptions } from "./disk.ts";
 import type { SimNetwork } from "./network.ts";
 import type { SeededRandom } from "./random.ts";
 import type { Recorder } from "./recorder.ts";
+import { simPolicy, withDefaultToken } from "./tokens.ts";
 import type { Trace } from "./trace.ts";
 
 /** Thrown through a node's code when its process ends itself. */
@@ -32,6 +33,8 @@ export interface SimHost {
   readonly trace: Trace;
   readonly recorder?: Recorder | undefined;
   readonly syncDelayMsMean: number;
+  /** Whether the nodes ask for tokens (tokens.ts). */
+  readonly tokens?: boolean | undefined;
   readonly onLog?: (node: string, message: string, fields: Record<string, unknown>) => void;
   /** A node ended itself, or threw. `expected`: a fault that was injected explains it. */
   onEnd(node: SimNode, reason: string, expected: boolean): void;
@@ -172,7 +175,7 @@ export class SimNode {
       clients: network.forNode(incarnation),
       http: {
         listen: (address, handler) => {
-          life.handler = handler;
+          life.handler = this.#host.tokens ? withDefaultToken(handler) : handler;
           return Promise.resolve({
             address,
             shutdown: () => {
@@ -193,7 +196,8 @@ export class SimNode {
       },
     };
     incarnation.run(() => {
-      runNode(this.config, platform).then((running) => life.running = running, (cause) => {
+      const policy = this.#host.tokens ? simPolicy() : undefined;
+      runNode(this.config, platform, policy).then((running) => life.running = running, (cause) => {
         if (incarnation.isDead) return;
         const text = `cannot start: ${cause instanceof Error ? cause.stack : cause}`;
         this.#end(life, text, text.includes("injected"));

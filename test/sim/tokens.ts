@@ -1,0 +1,30 @@
+// The tokens of a simulated cluster that asks for them. A token's secret is its name.
+
+import { utf8Bytes } from "../../src/base/bytes.ts";
+import { type AccessPolicy, TokenTable } from "../../src/http/access/mod.ts";
+import type { HttpHandler } from "../../src/platform/ports.ts";
+import { SimDigest } from "./digest.ts";
+
+const TOKENS = [
+  { name: "root", roles: ["read", "write", "admin"] },
+  { name: "a", roles: ["read", "write"], prefixes: ["{t}a/", "{t}shared/"] },
+  { name: "b", roles: ["read", "write"], prefixes: ["{t}b/", "{t}shared/"] },
+];
+
+export function simPolicy(): AccessPolicy {
+  const digest = new SimDigest();
+  const tokens = TOKENS.map((token) => ({
+    ...token,
+    sha256: digest.sha256(utf8Bytes(token.name)).toHex(),
+  }));
+  const table = TokenTable.parse(JSON.stringify({ tokens }));
+  return { tokens: () => table, hosts: [], corsOrigins: [] };
+}
+
+/** Gives the token `root` to every request that has no token. */
+export function withDefaultToken(handler: HttpHandler): HttpHandler {
+  return (request, ...rest) => {
+    if (!request.headers.has("authorization")) request.headers.set("authorization", "Bearer root");
+    return handler(request, ...rest);
+  };
+}

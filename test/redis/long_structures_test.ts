@@ -427,3 +427,15 @@ Deno.test("clients of a node without a replica wait for what comes to long value
   assertEquals(await read, [["x", [["2-1", ["f", "new"]]]]]);
   assertEquals(await taken, ["l", "y".repeat(200)]);
 });
+
+Deno.test("a node without a replica appends to a long value that has become short", async () => {
+  const { here, far } = await openedApart();
+  await using _here = here;
+  await using _far = far;
+  const [client, user] = [await here.client(), await far.client()];
+  const members = Array.from({ length: 50 }, (_, i) => `member${i}`.padEnd(100, "."));
+  await client.call("RPUSH", "l", ...members);
+  assert(here.node.store.isLong("l"));
+  assertEquals(await user.call("RPUSH", "l", "new"), 51);
+  assertEquals(await client.call("LRANGE", "l", 0, -1), [...members, "new"]);
+});

@@ -1,6 +1,6 @@
 // Redis commands that span partitions, on collections that are stored as long values.
 
-import { assertEquals } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { preloadInterpreter } from "../../src/redis/scripts/scripts.ts";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
 import { RedisUser } from "./redis_user.ts";
@@ -32,9 +32,9 @@ Deno.test("every node moves, combines and renames collections that no node has b
     const jobs = members(12_000);
     await users[0].pipeline([
       ["RPUSH", `${a}list`, ...jobs],
-      ["RPUSH", `${b}list`, ...members(300)],
-      ["SADD", `${a}set`, ...members(300)],
-      ["SADD", `${b}set`, ...members(6000, 100)],
+      ["RPUSH", `${b}list`, ...jobs],
+      ["SADD", `${a}set`, ...members(300), ...members(12_000, 20_000)],
+      ["SADD", `${b}set`, ...members(12_000, 100)],
     ]);
     const unnamed = `return redis.call('LLEN', '${a}list') + redis.call('LLEN', '${b}list')`;
     for (const [i, user] of users.entries()) {
@@ -47,7 +47,7 @@ Deno.test("every node moves, combines and renames collections that no node has b
         ["SMOVE", `${a}copy`, `${b}both`, jobs[100]],
         ["SCARD", `${a}copy`],
       ]);
-      assertEquals(replies, [jobs[i], 12_300, 200, "OK", 1, 1, 199], cluster.nodes[i].name);
+      assertEquals(replies, [jobs[i], 24_000, 200, "OK", 1, 1, 199], cluster.nodes[i].name);
     }
     assertEquals(await users[0].call("RENAME", `${a}list`, `${b}rest`), "OK");
     assertEquals(await users[1].call("LRANGE", `${b}rest`, 0, -1), jobs.slice(users.length));
@@ -55,18 +55,30 @@ Deno.test("every node moves, combines and renames collections that no node has b
   });
 });
 
-Deno.test("LMOVE across partitions succeeds while the list is pushed to", () =>
+Deno.test("LMOVE across partitions succeeds or asks for a retry while the list is pushed to", () =>
   withIdleCluster({ nodes: 3, partitions: 2, redis: true, seed: 1 }, async (cluster) => {
     const [{ key: from }, { key: to }] = keysByPartition(cluster);
     const producer = await RedisUser.connect(cluster, cluster.nodes[0]);
-    const jobs = members(300);
+    const jobs = members(12_000);
     await producer.call("RPUSH", from, ...jobs);
-    const stop = producer.repeat(["RPUSH", from, "job"], 20);
+    const stop = producer.repeat(["RPUSH", from, "job"], 7);
     for (const node of cluster.nodes) {
       const worker = await RedisUser.connect(cluster, node);
       for (let i = 0; i < 20; i++) {
-        assertEquals(await worker.call("LMOVE", from, to, "LEFT", "RIGHT"), jobs.shift());
+        const reply = await worker.call("LMOVE", from, to, "LEFT", "RIGHT");
+        if (!String(reply).startsWith("error: TRYAGAIN")) assertEquals(reply, jobs.shift());
       }
     }
     stop();
+    assert(jobs.length < 12_000 - 30, "most moves succeed");
+  }));
+
+Deno.test("LMOVE across partitions appends to a long value that has become short", () =>
+  withIdleCluster({ nodes: 3, partitions: 2, redis: true, seed: 1 }, async (cluster) => {
+    const [{ key: from }, { key: to }] = keysByPartition(cluster);
+    const user = await RedisUser.connect(cluster, cluster.nodes[0]);
+    await user.pipeline([["RPUSH", from, "job"], ["RPUSH", to, ...members(300)]]);
+    await user.call("LTRIM", to, 0, 49);
+    assertEquals(await user.call("LMOVE", from, to, "LEFT", "RIGHT"), "job");
+    assertEquals(await user.call("LRANGE", to, 0, -1), [...members(50), "job"]);
   }));

@@ -18,6 +18,8 @@ export class Unread extends Error {
 interface Source {
   has(key: Key): boolean;
   get(key: Key): RecordView | undefined;
+  /** Whether the records are read results, which show a long value as a document if it fits one. */
+  readonly showsDocuments?: boolean;
   /** Items of a long value, if they are here. */
   lists?(key: Key): Lists | undefined;
   /** Whether a transaction over several partitions may be changing the key. */
@@ -70,6 +72,11 @@ export class Basis {
     const lists = this.#source.lists?.(key);
     if (lists === undefined) this.#withoutItems ??= this.#seen.get(key);
     return lists;
+  }
+
+  /** Whether a record that holds a document may be stored as a long value. */
+  get mayHideLongValues(): boolean {
+    return this.#source.showsDocuments === true;
   }
 
   /** The first long value whose items were needed and are not on this node. */

@@ -142,6 +142,7 @@ export class DryRun implements Structures {
       before: get,
       overlay: this.#overlay,
       takeEdits: (key) => this.#takeEdits(key),
+      maySplice: !basis.mayHideLongValues || documentSizeBytesMax === Infinity,
       valueSizeBytesMax,
       documentSizeBytesMax,
     });

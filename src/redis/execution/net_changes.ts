@@ -31,6 +31,8 @@ export interface NetChangesOptions {
   readonly overlay: Overlay;
   /** The edits that commands made in the key's long value since the last call. */
   takeEdits(key: Key): Uint8Array;
+  /** Whether documents are known to be stored as bytes. A splice of a long value fails. */
+  readonly maySplice: boolean;
   readonly valueSizeBytesMax: number;
   /** Structures with longer documents become long values. */
   readonly documentSizeBytesMax: number;
@@ -152,6 +154,7 @@ export class NetChanges {
       const made = editsOfDocument(contentType, latin1FromBytes(value), true);
       if (made) return { kind: "edit", key, contentType, isNew: true, edits: made.edits, expiry };
     }
+    if (!this.#options.maySplice) return operation;
     return partialWrite(operation, this.#before(key), after!, valueSizeBytesMax);
   }
 

@@ -11,7 +11,7 @@ import {
   TXN_COMPARES_MAX,
   TXN_SIZE_BYTES_MAX,
 } from "../../base/limits.ts";
-import { busy } from "../../node/failure.ts";
+import { busy, failure } from "../../node/failure.ts";
 import type { AppliedState, Failure } from "../../node/service.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { isLong } from "../../store/mod.ts";
@@ -88,6 +88,12 @@ const TOO_MANY_ROUNDS = new ErrorReply(
 const TOO_MUCH_TO_FETCH = new ErrorReply(
   `ERR Cannot combine more than ${REDIS_ERRAND_SIZE_BYTES_MAX} bytes of collections that are stored ` +
     "on different nodes; nothing was done. Give their keys the same {tag}",
+);
+/** The dry run's replies are wrong, and must not acknowledge anything. */
+const NOT_AS_TRIED = failure(
+  "internal",
+  "unknown",
+  "an operation failed that had passed its dry run",
 );
 /** Marks a group in which a watched key was touched. Its client is answered with nil. */
 const DEMAND_UNMET = new ErrorReply("ERR a watched key was touched");
@@ -294,6 +300,9 @@ class Lane {
         );
         if (!outcome.ok) return { count: replies.length, failure: outcome };
         this.#leaderClock.set(outcome.timeMs);
+        if (outcome.results.some(({ kind }) => kind === "failed")) {
+          return { count: replies.length, failure: NOT_AS_TRIED };
+        }
         if (outcome.succeeded) {
           this.#noteWritten(outcome, tried);
           done(outcome.appliedIndex);
@@ -397,6 +406,7 @@ class Lane {
       await this.#pause();
     }
     const source = {
+      showsDocuments: true,
       has: (key: Key) => held.has(key),
       get: (key: Key) => held.get(key),
       lists: (key: Key) => {

@@ -11,7 +11,7 @@ import { type Deadline, LimitExceeded } from "./limits.ts";
 import { packLibrary } from "./message_pack.ts";
 import { PRELUDE } from "./prelude.ts";
 import { structLibrary } from "./structs.ts";
-import { pushReply, replyAt, textOfNumber } from "./values.ts";
+import { pushReply, replyAt, textOfNumber, toErrorReply } from "./values.ts";
 import { widenIntegers } from "./wide_integers.ts";
 
 /** Where the script comes from in its errors. */
@@ -204,7 +204,7 @@ export class Engine {
     lua.field(state, -2, "line");
     const line = lua.typeAt(state, -1) === LuaType.Number ? lua.numberAt(state, -1) : undefined;
     const place = line === undefined ? "" : ` script: ${digest}, on ${SOURCE}:${line}.`;
-    return new ErrorReply(text.replace(/^-/, "") + place);
+    return toErrorReply(lua, text + place);
   }
 
   // --------------------------------------------------------------------------------------------- functions

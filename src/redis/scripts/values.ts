@@ -113,6 +113,25 @@ function doubleOf({ text }: DoubleReply): number {
 /** Tables with one of these fields stand for more than a list. */
 const MARKS = ["err", "ok", "double", "map", "set", "verbatim_string", "big_number"] as const;
 
+/** The number of characters that are searched for line breaks at a time. */
+const SLICE_LENGTH = 8192;
+
+/** Replaces line breaks by spaces, in slices, so that the time limit can interrupt it. */
+function replaceBreaks(lua: Interpreter, text: string, breaks: RegExp): string {
+  let line = "";
+  for (let at = 0; at < text.length; at += SLICE_LENGTH) {
+    const slice = text.slice(at, at + SLICE_LENGTH);
+    lua.charge(slice.length);
+    line += slice.split(breaks).join(" ");
+  }
+  return line;
+}
+
+/** Converts the text of an error that a script returned or raised. */
+export function toErrorReply(lua: Interpreter, text: string): ErrorReply {
+  return new ErrorReply(replaceBreaks(lua, text.replace(/^-/, ""), /[\r\n]+/g));
+}
+
 /** The least that a value adds to an encoded reply besides its text. */
 const VALUE_OVERHEAD_BYTES = 3;
 
@@ -189,10 +208,10 @@ class ReplyReader {
     const state = this.#state;
     const type = lua.typeAt(state, -1);
     if (type === LuaType.String && mark === "err") {
-      return new ErrorReply(this.#readString().replace(/^-/, ""));
+      return toErrorReply(lua, this.#readString());
     }
     if (type === LuaType.String && mark === "ok") {
-      return new Status(this.#readString().replace(/[\r\n]/g, " "));
+      return new Status(replaceBreaks(lua, this.#readString(), /[\r\n]/g));
     }
     if (type === LuaType.String && mark === "big_number") return this.#readString();
     if (type === LuaType.Number && mark === "double") {

@@ -6,6 +6,7 @@
 //
 // Place 0 is that of each item's key: the keys ascend, and are new. Place 1 is the end. Others count from 2.
 
+import { latin1FromBytes } from "../../base/bytes.ts";
 import { BytesWriter } from "../../base/codec.ts";
 import { LONG_LISTS_MAX } from "../../base/limits.ts";
 import { ItemList } from "./item_list.ts";
@@ -144,22 +145,56 @@ export class CountedLists {
   }
 }
 
+/** Collects the edits that undo a call of {@linkcode makeEdits}. */
+export class UndoLog {
+  readonly #writer = new BytesWriter();
+  #undo = "";
+
+  /** Notes that `removed` items of `list`, from `place` on, are about to give way to `inserted`. */
+  note(number: number, list: ItemList, place: number, removed: number, inserted: number): void {
+    const writer = this.#writer;
+    writeEdit(writer, number, place, inserted, removed);
+    if (removed > 0) {
+      list.walk(place, (item, at) => {
+        writeItem(writer, item);
+        return at + 1 < place + removed;
+      });
+    }
+    this.#undo = latin1FromBytes(writer.view()) + this.#undo;
+    writer.clear();
+  }
+
+  /** Returns the edits, one character per byte, and starts a new log. */
+  take(): string {
+    const undo = this.#undo;
+    this.#undo = "";
+    return undo;
+  }
+}
+
 /** Makes edits that {@linkcode CountedLists} has found possible. `listOf` gives a list that may be changed. */
-export function makeEdits(edits: Uint8Array, listOf: (number: number) => ItemList): void {
+export function makeEdits(
+  edits: Uint8Array,
+  listOf: (number: number) => ItemList,
+  undo?: UndoLog,
+): void {
   const cursor = new EditCursor(edits);
   while (cursor.next()) {
     const list = listOf(cursor.list);
-    let { place } = cursor;
+    let place = cursor.place === END ? list.size : cursor.place;
+    if (place !== BY_KEY) undo?.note(cursor.list, list, place, cursor.removed, cursor.inserted);
     if (cursor.removed === 1 && cursor.inserted === 1) {
       cursor.nextItem();
       list.replace(place, edits, cursor.at, cursor.end);
       continue;
     }
     list.remove(place, cursor.removed);
-    if (place === END) place = list.size;
     for (let i = 0; i < cursor.inserted; i++) {
       cursor.nextItem();
-      if (cursor.place === BY_KEY) place = list.find(edits, cursor.keyAt, cursor.keyEnd);
+      if (cursor.place === BY_KEY) {
+        place = list.find(edits, cursor.keyAt, cursor.keyEnd);
+        undo?.note(cursor.list, list, place, 0, 1);
+      }
       list.insert(place++, edits, cursor.at, cursor.end);
     }
   }

@@ -4,7 +4,7 @@
 import { assert } from "../../base/assert.ts";
 import { newTree, type Tree } from "../tree.ts";
 import type { Key } from "../types.ts";
-import { type Lists, makeEdits } from "./edits.ts";
+import { type Lists, makeEdits, UndoLog } from "./edits.ts";
 import { ItemList, nextMoment, type OnShared } from "./item_list.ts";
 
 /** What a long value takes beside its lists' leaves: objects, and its place in the tree. */
@@ -24,7 +24,21 @@ interface CopyMark {
   outlivedBytes: number;
 }
 
+/** Keeps earlier versions of long values (past_versions.ts). */
+export interface VersionKeeper {
+  /** Whether the key's next edit has to be reported. */
+  tracks(key: Key): boolean;
+  /** Called after an edit of a tracked key, with the edits that undo it. */
+  onEdited(key: Key, undo: string): void;
+  /** Called before the key loses its lists. */
+  beforeEnd(key: Key): void;
+}
+
+const undoLog = new UndoLog();
+
 export class LongValues {
+  /** A clone has none. */
+  keeper: VersionKeeper | undefined;
   #values: Tree<LongValue> = newTree();
   #moment = nextMoment();
   #sizeBytes = 0;
@@ -115,16 +129,20 @@ export class LongValues {
   edit(key: Key, edits: Uint8Array): void {
     const { lists, moment } = this.#own(key);
     this.#count(lists, -1);
+    const undo = this.keeper?.tracks(key) ? undoLog : undefined;
     makeEdits(
       edits,
       (number) => lists[number] ??= new ItemList(moment, undefined, this.#onShared),
+      undo,
     );
     this.#count(lists, 1);
+    if (undo !== undefined) this.keeper?.onEdited(key, undo.take());
   }
 
   /** A long value goes to another key, in place of one that this may have. */
   move(from: Key, to: Key): void {
     this.delete(to);
+    this.keeper?.beforeEnd(from);
     const value = this.#values.get(from);
     assert(value !== undefined, "what is moved is there");
     this.#values.delete(from);
@@ -134,6 +152,7 @@ export class LongValues {
   /** Does nothing if the key has no long value. */
   delete(key: Key): void {
     if (!this.#values.has(key)) return;
+    this.keeper?.beforeEnd(key);
     const { lists } = this.#copies.size > 0 ? this.#own(key) : this.#values.get(key)!;
     this.#count(lists, -1);
     if (this.#copies.size > 0) { for (const list of lists) list?.drop(); }

@@ -1,9 +1,11 @@
 // Recent versions of long values, so that a watch event can show the value as of its own change.
 //
-// The watch history records only the edits of a long value. This cache adds checkpoints: a run is a
-// copy-on-write snapshot of the lists plus the edits that followed it. The cache is local to a
+// The watch history records only the edits of a long value. This cache is an undo log: a version is
+// rebuilt by undoing later edits on a fork of the current lists. A run of undo steps ends in a
+// copy-on-write checkpoint when it gets long or the value goes away. The cache is local to a
 // replica. It is not in images or state hashes, and nothing replicated depends on it.
 
+import { bytesFromLatin1 } from "../../base/bytes.ts";
 import {
   PAST_VERSION_OVERHEAD_BYTES,
   PAST_VERSIONS_BYTES_MAX,
@@ -13,35 +15,31 @@ import type { WatchPosition } from "../history.ts";
 import type { Place } from "../records/record_heap.ts";
 import type { Records } from "../records/records.ts";
 import type { Key } from "../types.ts";
-import { isLongAt, type LongMark } from "../value.ts";
-import { listsChangeIn } from "./change.ts";
+import { isLongAt } from "../value.ts";
 import type { LongVersion } from "./documents.ts";
 import type { Lists } from "./edits.ts";
 import { mayFitDocument } from "./layouts.ts";
-import { listsSizeBytes } from "./long_values.ts";
+import { listsSizeBytes, type VersionKeeper } from "./long_values.ts";
 
 /** The share of the cache after which a run ends, so that eviction stays gradual. */
-const RUN_EDITS_BYTES_MAX = PAST_VERSIONS_BYTES_MAX / 32;
+const RUN_STEPS_BYTES_MAX = PAST_VERSIONS_BYTES_MAX / 8;
 
 interface Step extends WatchPosition {
-  /** The edits of this change; absent for the first step and for a change of the expiry. */
-  readonly edits?: Uint8Array | undefined;
+  /** The edits that turn the next version back into this one; empty if the items are the same. */
+  undo: string;
 }
 
 interface Run {
   readonly key: Key;
-  /** The lists as of the first step. They are never written to. */
-  readonly base: Lists;
   /** Consecutive changes of the key. */
   readonly steps: Step[];
-  /** An upper bound of the memory that `base` keeps alive. */
-  readonly baseBytes: number;
-  stepsBytes: number;
-  /** Whether the key's next edit may be appended: no change since the last step was skipped. */
-  isOpen: boolean;
+  /** The lists that the undo steps start from; undefined while those are the key's current lists. */
+  checkpoint: Lists | undefined;
+  /** The memory of the steps, plus an upper bound of what the checkpoint keeps alive. */
+  sizeBytes: number;
 }
 
-export class PastVersions {
+export class PastVersions implements VersionKeeper {
   readonly #records: Records;
   /** Each key's runs, oldest first. */
   readonly #byKey = new Map<Key, Run[]>();
@@ -53,51 +51,79 @@ export class PastVersions {
 
   constructor(records: Records) {
     this.#records = records;
+    records.keepVersions(this);
   }
 
   get sizeBytes(): number {
     return this.#sizeBytes;
   }
 
-  /** Records the change at `place` if it leaves a long value that may fit `sizeBytesMax`. */
+  #openRun(key: Key): Run | undefined {
+    const run = this.#byKey.get(key)?.at(-1);
+    return run?.checkpoint === undefined ? run : undefined;
+  }
+
+  #grow(run: Run, sizeBytes: number): void {
+    run.sizeBytes += sizeBytes;
+    this.#sizeBytes += sizeBytes;
+  }
+
+  tracks(key: Key): boolean {
+    return this.#openRun(key) !== undefined;
+  }
+
+  onEdited(key: Key, undo: string): void {
+    const run = this.#openRun(key)!;
+    run.steps.at(-1)!.undo = undo;
+    this.#grow(run, undo.length);
+  }
+
+  beforeEnd(key: Key): void {
+    const run = this.#openRun(key);
+    if (run !== undefined) this.#close(run);
+  }
+
+  #close(run: Run): void {
+    run.checkpoint = this.#records.freezeLists(run.key);
+    this.#grow(run, listsSizeBytes(run.checkpoint));
+  }
+
+  /**
+   * Records the change at `place` if it leaves a long value that may fit `sizeBytesMax`. Call it
+   * after every change.
+   */
   record(place: Place, subIndex: number, sizeBytesMax: number): void {
+    if (this.#records.longCount > 0) this.#addStep(place, subIndex, sizeBytesMax);
+    if (this.#sizeBytes > PAST_VERSIONS_BYTES_MAX) this.trim(PAST_VERSIONS_BYTES_MAX);
+  }
+
+  #addStep(place: Place, subIndex: number, sizeBytesMax: number): void {
     const records = this.#records;
-    if (records.longCount === 0) return;
     const page = records.heap.pageOf(place);
     const at = records.heap.offsetOf(place);
     if (page.removal(at) !== undefined || !isLongAt(page.bytes, page.valueAt(at))) return;
     const key = page.key(at);
-    let run = this.#byKey.get(key)?.at(-1);
-    if (!mayFitDocument(page.contentType(at), records.lists(key) ?? [], sizeBytesMax)) {
-      if (run !== undefined) run.isOpen = false;
-      return;
+    const mayFit = mayFitDocument(page.contentType(at), records.lists(key) ?? [], sizeBytesMax);
+    let run = this.#openRun(key);
+    if (run !== undefined && (!mayFit || isFull(run))) {
+      this.#close(run);
+      run = undefined;
     }
-    const { revision, value } = records.heap.record(place);
-    const change = listsChangeIn(value as LongMark);
-    let edits: Uint8Array | undefined;
-    if (run?.isOpen && (change === undefined || change.kind === "edit" && !change.isNew)) {
-      edits = change?.edits;
-      this.#runs.delete(run);
-    } else run = this.#beginRun(key);
+    if (!mayFit) return;
+    run ??= this.#beginRun(key);
+    const revision = page.revision(at);
+    run.steps.push({ revision, subIndex, undo: "" });
+    this.#grow(run, PAST_VERSION_OVERHEAD_BYTES);
+    this.#runs.delete(run);
     this.#runs.add(run);
-    run.steps.push({ revision, subIndex, edits });
-    const stepBytes = PAST_VERSION_OVERHEAD_BYTES + (edits?.length ?? 0);
-    run.stepsBytes += stepBytes;
-    this.#sizeBytes += stepBytes;
-    run.isOpen = run.steps.length < PAST_VERSIONS_PER_RUN_MAX &&
-      run.stepsBytes < RUN_EDITS_BYTES_MAX;
     this.#oldestRevision = Math.min(this.#oldestRevision, revision);
-    if (this.#sizeBytes > PAST_VERSIONS_BYTES_MAX) this.trim(PAST_VERSIONS_BYTES_MAX);
   }
 
   #beginRun(key: Key): Run {
-    const base = this.#records.freezeLists(key);
-    const baseBytes = listsSizeBytes(base);
-    const run: Run = { key, base, steps: [], baseBytes, stepsBytes: 0, isOpen: true };
+    const run: Run = { key, steps: [], checkpoint: undefined, sizeBytes: 0 };
     const runs = this.#byKey.get(key);
     if (runs === undefined) this.#byKey.set(key, [run]);
     else runs.push(run);
-    this.#sizeBytes += baseBytes;
     return run;
   }
 
@@ -123,7 +149,7 @@ export class PastVersions {
   /** Evicts `run`, which is the oldest of its key. */
   #evict(run: Run): void {
     this.#runs.delete(run);
-    this.#sizeBytes -= run.baseBytes + run.stepsBytes;
+    this.#sizeBytes -= run.sizeBytes;
     const runs = this.#byKey.get(run.key)!;
     runs.shift();
     if (runs.length === 0) this.#byKey.delete(run.key);
@@ -135,13 +161,15 @@ export class PastVersions {
     const run = runs.findLast(({ steps: [first] }) =>
       first.revision < revision || first.revision === revision && first.subIndex <= subIndex
     );
-    const edits: Uint8Array[] = [];
-    for (const step of run?.steps ?? []) {
-      if (step.edits !== undefined) edits.push(step.edits);
-      if (step.revision === revision && step.subIndex === subIndex) {
-        return { base: run!.base, edits };
-      }
-    }
-    return undefined;
+    const first =
+      run?.steps.findIndex((step) => step.revision === revision && step.subIndex === subIndex) ??
+        -1;
+    if (run === undefined || first < 0) return undefined;
+    const undo = run.steps.slice(first).reverse().map((step) => step.undo).join("");
+    return { base: run.checkpoint ?? this.#records.lists(key)!, edits: [bytesFromLatin1(undo)] };
   }
+}
+
+function isFull({ steps, sizeBytes }: Run): boolean {
+  return steps.length >= PAST_VERSIONS_PER_RUN_MAX || sizeBytes >= RUN_STEPS_BYTES_MAX;
 }

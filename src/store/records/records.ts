@@ -16,7 +16,7 @@ import { KeyProbe } from "./key_probe.ts";
 import { KeyTable, NO_SLOT } from "./key_table.ts";
 import { changeText, type ListsChange } from "../long/change.ts";
 import { CountedLists, type Lists } from "../long/edits.ts";
-import { listsSizeBytes, LongValues } from "../long/long_values.ts";
+import { listsSizeBytes, LongValues, type VersionKeeper } from "../long/long_values.ts";
 import { PAGES_MAX, type Place, RecordHeap, type Stream } from "./record_heap.ts";
 import { checkKeyLength, EXPIRY_SIZE_BYTES, headSize, type StoredRecord } from "./record_page.ts";
 import { SharedWords } from "../entries/shared_words.ts";
@@ -372,6 +372,11 @@ export class Records {
     if (lists === undefined || !new CountedLists(lists).take(edits)) return false;
     this.#long.edit(key, edits);
     return true;
+  }
+
+  /** Has `keeper` told of the changes of long values from now on. */
+  keepVersions(keeper: VersionKeeper): void {
+    this.#long.keeper = keeper;
   }
 
   /** Returns the lists of a long value as they are now. Later edits leave them unchanged. */

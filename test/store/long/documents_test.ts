@@ -2,7 +2,11 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../../src/base/levels.ts";
-import { HISTORY_EVENTS_MAX, PAST_VERSIONS_BYTES_MAX } from "../../../src/base/limits.ts";
+import {
+  HISTORY_EVENTS_MAX,
+  PAST_VERSIONS_BYTES_MAX,
+  PAST_VERSIONS_PER_RUN_MAX,
+} from "../../../src/base/limits.ts";
 import { WatchHub } from "../../../src/node/hosting/watch_hub.ts";
 import { CONTENT_TYPES } from "../../../src/redis/structures/structure.ts";
 import {
@@ -174,6 +178,32 @@ Deno.test("each watch event has the document that its change left, if that fits"
   }
 });
 
+Deno.test("past versions of a sorted set survive insertions by key and removals", () => {
+  const driver = new Driver(Level.LongValues);
+  run(driver, [create("z", [["b", 2], ["d", 4]], zset)]);
+  const edit = (edits: Uint8Array) =>
+    run(driver, [{ kind: "edit", key: "z", contentType: zset, isNew: false, edits }]);
+  edit(editsOfDocument(zset, '[["e",0],["c",3],["a",5]]', false)!.edits);
+  const draft = new LongDraft(driver.store.lists("z"));
+  draft.splice(0, 1, 3);
+  draft.splice(1, 1, 3);
+  edit(draft.take());
+  driver.apply({ kind: "delete", key: "z" });
+  assertEquals(watched(driver, "all"), [
+    '[["b",2],["d",4]]',
+    '[["e",0],["b",2],["c",3],["d",4],["a",5]]',
+    '[["e",0],["a",5]]',
+  ]);
+});
+
+Deno.test("a long series of edits of one value keeps every version", () => {
+  const driver = new Driver(Level.LongValues);
+  run(driver, [create("a", ["0"])]);
+  const count = 2 * PAST_VERSIONS_PER_RUN_MAX + 10;
+  for (let i = 1; i < count; i++) run(driver, [splice(driver, "a", 0, 1, String(i))]);
+  assertEquals(watched(driver, "all"), Array.from({ length: count }, (_, i) => `["${i}"]`));
+});
+
 Deno.test("a poll and a replica that loaded a snapshot show only a key's latest document", () => {
   const driver = new Driver(Level.LongValues);
   run(driver, [create("a", ["x"])]);
@@ -189,13 +219,13 @@ Deno.test("past versions are bounded, and go with the history", () => {
   const driver = new Driver(Level.LongValues);
   const items = ["x".repeat(900_000)];
   run(driver, Array.from({ length: 8 }, (_, i) => create(`k${i}`, items)));
-  // Each move starts a run that keeps the whole value alive, and adds little to the history.
+  // Each move ends a run with a checkpoint that keeps the whole value alive, and adds little to the history.
   for (let i = 0; i < 40; i++) {
     run(driver, [{ kind: "move", key: `m${i + 1}`, from: i ? `m${i}` : "k0" }]);
   }
   const values = watched(driver, "all", 1);
   const keptCount = Math.floor(PAST_VERSIONS_BYTES_MAX / 902_000);
-  assertEquals(values.map(isLong), values.map((_, i) => i < 40 - keptCount));
+  assertEquals(values.map(isLong), values.map((_, i) => i < 39 - keptCount));
   assert(driver.store.historicBytes >= keptCount * 900_000);
   driver.apply({ kind: "trimHistory", sizeBytes: 0, limit: HISTORY_EVENTS_MAX });
   assert(driver.store.historicBytes < 900_000);

@@ -2,6 +2,7 @@
 
 export { ownedService } from "./owned_service.ts";
 export {
+  allowedParts,
   allowsKey,
   allowsRange,
   covers,

@@ -44,6 +44,32 @@ export function allowsRange(
   });
 }
 
+/** A half-open range of keys. An undefined `end` means no bound. */
+interface Range {
+  readonly start: Key;
+  readonly end: Key | undefined;
+}
+
+/** Returns the parts of `range` that the principal may use, in order; no two of them are adjacent. */
+export function allowedParts(principal: Principal | undefined, range: Range): Range[] {
+  const parts: Range[] = [];
+  for (const prefix of principal?.prefixes?.toSorted() ?? [""]) {
+    const limit = prefixEnd(prefix);
+    const start = prefix > range.start ? prefix : range.start;
+    const end = limit === undefined || (range.end !== undefined && range.end < limit)
+      ? range.end
+      : limit;
+    if (end !== undefined && end <= start) continue;
+    const last = parts.at(-1);
+    if (last === undefined || (last.end !== undefined && last.end < start)) {
+      parts.push({ start, end });
+    } else if (last.end !== undefined && (end === undefined || end > last.end)) {
+      parts[parts.length - 1] = { start: last.start, end };
+    }
+  }
+  return parts;
+}
+
 /** Returns the first of the `needed` roles that the principal lacks. */
 export function missingRole(principal: Principal, needed: Iterable<Role>): Role | undefined {
   for (const role of needed) if (!principal.roles.has(role)) return role;

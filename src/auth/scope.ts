@@ -75,6 +75,11 @@ export class Scope {
     return this.checkRole(need) ?? this.#checkKey(key);
   }
 
+  /** Like `checkKey`, for a caller that has checked for a revocation in the same synchronous step. */
+  checkGranted(need: Need, key: Key): Failure | undefined {
+    return this.#checkRole(need) ?? this.#checkKey(key);
+  }
+
   checkKeys(need: Need, keys: readonly Key[]): Failure | undefined {
     let denial = this.checkRole(need);
     for (let i = 0; i < keys.length && denial === undefined; i++) denial = this.#checkKey(keys[i]);

@@ -1,22 +1,31 @@
 // Whether a client may have its command: its token, the token's roles and keys, as at the HTTP door.
 
-import { allowsKey, type Principal, type Role } from "../auth/mod.ts";
+import { allowsKey, covers, type Principal, type Role } from "../auth/mod.ts";
 import type { Key } from "../store/types.ts";
-import { type Access, userNameOf } from "./access.ts";
+import { userNameOf } from "./access.ts";
 import type { Client } from "./client.ts";
 import { type Command, CommandError, keysOf } from "./commands/command.ts";
+import type { Door } from "./door.ts";
 import { NO_AUTH, WRONG_PASS } from "./errors.ts";
+import { ErrorReply } from "./protocol/reply.ts";
 
 /** The user name that stands for the token's principal. */
 const DEFAULT_USER = "default";
 
+const REDUCED = new ErrorReply(
+  "NOPERM the token of this connection was reduced; nothing was taken",
+);
+
+type Server = Pick<Door, "access" | "channels" | "tracking">;
+
 /** Takes a token as the connection's own. Throws CommandError if it is unknown, or another principal's. */
 export function login(
   client: Client,
-  access: Access,
+  server: Server,
   user: string | undefined,
   token: string,
 ): void {
+  const { access } = server;
   if (!access.isGuarded()) {
     if (user === DEFAULT_USER) return;
     throw new CommandError(WRONG_PASS);
@@ -25,20 +34,50 @@ export function login(
   if (principal === undefined) throw new CommandError(WRONG_PASS);
   const isNamed = user === undefined || user === DEFAULT_USER || user === userNameOf(principal);
   if (!isNamed) throw new CommandError(WRONG_PASS);
+  dropWhatExceeds(client, server, principal);
   client.token = token;
   client.principal = principal;
 }
 
 /** Whether the client has shown a token that holds now, if there have to be any. */
-export function isProven(client: Client, access: Access): boolean {
+export function isProven(client: Client, server: Server): boolean {
+  const { access } = server;
   if (!access.isGuarded()) return true;
   // Tokens may have been replaced since.
-  client.principal = client.token === undefined ? undefined : access.find(client.token);
-  return client.principal !== undefined;
+  const current = client.token === undefined ? undefined : access.find(client.token);
+  dropWhatExceeds(client, server, current);
+  // A removed token keeps its principal: commands in flight would take none for "no restrictions".
+  client.principal = current ?? client.principal;
+  return current !== undefined;
+}
+
+/**
+ * Drops what the client began with rights that `next` lacks. Returns whether there were such rights.
+ * A subscriber or a cache cannot tell silence from calm, so its connection is closed, as in Redis.
+ */
+function dropWhatExceeds(client: Client, server: Server, next: Principal | undefined): boolean {
+  if (client.principal === undefined || covers(next, client.principal)) return false;
+  if (client.transaction !== undefined) client.transaction.isBroken = true;
+  if (client.watched.size > 0) client.isUnwatched = true;
+  if (client.receivesPushes) client.isLeaving = true;
+  server.channels.leave(client);
+  server.tracking.end(client);
+  return true;
+}
+
+/** Ends the client's subscriptions, tracking and blocked command if its token has lost rights. */
+export function endIfRevoked(client: Client, server: Server): void {
+  const { token, receivesPushes } = client;
+  if (token === undefined || !receivesPushes && client.endWait === undefined) return;
+  const current = server.access.find(token);
+  if (!dropWhatExceeds(client, server, current)) return;
+  client.endWait?.(current === undefined ? new ErrorReply(NO_AUTH) : REDUCED);
+  if (receivesPushes) client.line.cut();
 }
 
 function rolesFor(command: Command, words: readonly string[]): readonly Role[] {
-  const { flags } = command;
+  const { flags, roles } = command;
+  if (roles !== undefined) return roles(words);
   if (flags.includes("admin")) return ["admin"];
   if (flags.includes("pubsub")) return [command.after === undefined ? "read" : "write"];
   if (flags.includes("write")) return command.reveals?.(words) ? ["read", "write"] : ["write"];
@@ -48,12 +87,13 @@ function rolesFor(command: Command, words: readonly string[]): readonly Role[] {
 /** Throws CommandError if the client may not have the command. Returns the principal whose limit it counts against. */
 export function admit(
   client: Client,
-  access: Access,
+  server: Server,
   command: Command,
   words: readonly string[],
 ): Principal | undefined {
+  const { access } = server;
   if (!access.isGuarded()) return undefined;
-  const isProvenNow = isProven(client, access);
+  const isProvenNow = isProven(client, server);
   if (command.flags.includes("no_auth")) return undefined;
   const { principal } = client;
   if (!isProvenNow || principal === undefined) throw new CommandError(NO_AUTH);

@@ -101,6 +101,11 @@ export class Client {
     return this.listening.channel.size + this.listening.pattern.size;
   }
 
+  /** Whether it subscribes to anything or tracks keys. */
+  get receivesPushes(): boolean {
+    return this.subscriptionCount + this.listening.shard.size > 0 || this.tracked !== undefined;
+  }
+
   /** EXEC goes by no key any more. */
   forgetWatched(): void {
     this.watched.clear();

@@ -5,11 +5,19 @@ import { REDIS_CURSORS_MAX } from "../base/limits.ts";
 import type { PartitionId } from "../base/ids.ts";
 import type { Random } from "../platform/ports.ts";
 import type { Key } from "../store/types.ts";
+import type { Client } from "./client.ts";
 
 /** A scan goes on in this partition, after a key or at its beginning. */
 export interface ScanPosition {
   readonly partition: PartitionId;
   readonly after: Key | undefined;
+}
+
+type Owner = Pick<Client, "principal">;
+
+/** Cursors can be guessed, and a position is a key, so each principal has cursors of its own. */
+function keyFor({ principal }: Owner, cursor: string): string {
+  return principal === undefined ? cursor : `${cursor} ${principal.name}`;
 }
 
 export class Cursors {
@@ -22,9 +30,9 @@ export class Cursors {
     this.#next = 1 + random.int(2 ** 20) * 2 ** 32;
   }
 
-  keep(position: ScanPosition): string {
+  keep(client: Owner, position: ScanPosition): string {
     const cursor = String(this.#next++);
-    this.#positions.set(cursor, position);
+    this.#positions.set(keyFor(client, cursor), position);
     if (this.#positions.size > REDIS_CURSORS_MAX) {
       for (const oldest of this.#positions.keys()) {
         this.#positions.delete(oldest);
@@ -34,9 +42,9 @@ export class Cursors {
     return cursor;
   }
 
-  /** Undefined if it was given out too long ago, or never. */
-  find(cursor: string): ScanPosition | undefined {
-    return this.#positions.get(cursor);
+  /** Undefined if it was given out too long ago, to another principal, or never. */
+  find(client: Owner, cursor: string): ScanPosition | undefined {
+    return this.#positions.get(keyFor(client, cursor));
   }
 }
 

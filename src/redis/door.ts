@@ -2,6 +2,13 @@
 // of it: that is the node's work, as for HTTP.
 
 import {
+  type NodeInfo,
+  type Principal,
+  REVOCATION_POLL_MS,
+  Scope,
+  scopedService,
+} from "../auth/mod.ts";
+import {
   REDIS_CLIENTS_MAX,
   REDIS_HELD_SIZE_BYTES_MAX,
   REDIS_STALLED_MS_MAX,
@@ -23,6 +30,8 @@ import type {
 } from "../platform/ports.ts";
 import type { Key, TxnCompare, TxnOperation } from "../store/types.ts";
 import type { Access } from "./access.ts";
+import { endIfRevoked } from "./admission.ts";
+import { reportingDraft, scopedDraft } from "./observed_drafts.ts";
 import { Changes } from "./push/changes.ts";
 import { type Broadcasting, Channels } from "./push/channels.ts";
 import type { Client } from "./client.ts";
@@ -37,7 +46,7 @@ import { carryOutErrand, type Errands, send } from "./execution/errands.ts";
 import { failureReply } from "./errors.ts";
 import { KeptStructures } from "./structures/kept_structures.ts";
 import { KeyCounts } from "./key_counts.ts";
-import type { KeyspaceAnswer } from "./execution/answers.ts";
+import { hasEffect, isRead, type KeyspaceAnswer } from "./execution/answers.ts";
 import { Keyspace } from "./execution/keyspace.ts";
 import { Notifications } from "./push/notifications.ts";
 import { Tally } from "./push/tally.ts";
@@ -68,7 +77,8 @@ export interface DoorOptions {
 }
 
 export class Door {
-  readonly service: NodeService;
+  /** The node without its keys. Commands reach those by `submit`, `draft` and `serviceFor`. */
+  readonly service: NodeInfo;
   readonly clock: Clock;
   readonly random: Random;
   readonly access: Access;
@@ -99,7 +109,9 @@ export class Door {
   readonly #spreads = new WeakMap<Client, ReadsThenWrites>();
   readonly #newSpread: () => ReadsThenWrites;
   readonly #listeners: Listener[] = [];
+  readonly #scopes = new WeakMap<Principal, Scope>();
   #sweep: TimerHandle | undefined;
+  #revocationPoll: TimerHandle | undefined;
   /** Of requests and answers under way. */
   #heldBytes = 0;
   #isStopping = false;
@@ -120,7 +132,7 @@ export class Door {
     this.channels = new Channels(options.broadcast);
     const changes = new Changes(options);
     this.notifications = new Notifications(changes, this.channels, clock);
-    this.tracking = new Tracking(changes, (id) => this.#connections.get(id)?.client);
+    this.tracking = new Tracking(changes, clock, (id) => this.#connections.get(id)?.client);
     this.directory = new Directory(service, clock);
     this.blockedClients = new BlockedClients(options);
     const shared = { service, clock, random, timeoutMs };
@@ -157,6 +169,7 @@ export class Door {
     );
     this.#listeners.push(listener);
     this.#sweep ??= this.#sweepLater();
+    if (this.access.isGuarded()) this.#revocationPoll ??= this.#pollRevocationsLater();
     return listener.address;
   }
 
@@ -192,6 +205,13 @@ export class Door {
     });
   }
 
+  #pollRevocationsLater(): TimerHandle {
+    return this.clock.setTimer(REVOCATION_POLL_MS, () => {
+      for (const client of this.clients()) endIfRevoked(client, this);
+      this.#revocationPoll = this.#pollRevocationsLater();
+    });
+  }
+
   /** Call when a connection holds more or less. While all together hold too much, the worst is closed. */
   countHeld(differenceBytes: number): void {
     this.#heldBytes += differenceBytes;
@@ -212,6 +232,7 @@ export class Door {
   async stop(graceMs: number): Promise<void> {
     this.#isStopping = true;
     this.#sweep?.cancel();
+    this.#revocationPoll?.cancel();
     this.directory.stop();
     for (const listener of this.#listeners) listener.close();
     const grace = Promise.withResolvers<void>();
@@ -243,6 +264,25 @@ export class Door {
     this.#options.log.log(level, "a Redis script says", { text });
   }
 
+  /** Returns the client's rights; undefined if the node needs no tokens. */
+  #scopeFor({ principal, token }: Client): Scope | undefined {
+    if (principal === undefined) return undefined;
+    let scope = this.#scopes.get(principal);
+    if (scope === undefined) {
+      // A forwarded command brings a principal but no token: the client's own node has checked it.
+      const current = () => token === undefined ? principal : this.access.find(token);
+      this.#scopes.set(principal, scope = new Scope(principal, current, this.clock));
+    }
+    return scope;
+  }
+
+  /** Returns the node's service as the client may use it. */
+  serviceFor(client: Client): NodeService {
+    const scope = this.#scopeFor(client);
+    const { service } = this.#options;
+    return scope === undefined ? service : scopedService(service, scope);
+  }
+
   /** Carries out operations on keys of one partition in one step, as {@linkcode Keyspace} does. */
   async submit(
     client: Client,
@@ -252,8 +292,30 @@ export class Door {
     readBytesMax?: number,
   ): Promise<KeyspaceAnswer> {
     const keyspace = client.isStrict ? this.#strictKeyspace : this.#keyspace;
-    const outcome = await keyspace.submit(partition, operations, compares, readBytesMax);
+    const denial = this.#scopeFor(client)?.checkOperations(operations, compares);
+    if (denial !== undefined) return denial;
+    const submitted = keyspace.submit(partition, operations, compares, readBytesMax);
+    if (this.tracking.authors !== undefined) this.#attribute(client, operations, submitted);
+    const outcome = await submitted;
     return await this.#prepared(client, await withTypes(keyspace, partition, operations, outcome));
+  }
+
+  /** Records the client as the author of the changes that its operations make. */
+  #attribute(
+    client: Client,
+    operations: readonly TxnOperation[],
+    submitted: Promise<KeyspaceAnswer>,
+  ): void {
+    if (operations.every(isRead)) return;
+    const recorded = submitted.then((outcome) => {
+      if (!outcome.ok) return;
+      outcome.results.forEach((result, i) => {
+        const operation = operations[i];
+        if (!hasEffect(result) || !("revision" in result) || !("key" in operation)) return;
+        this.tracking.authors?.record(client, operation.key, result.revision);
+      });
+    });
+    this.tracking.authors?.expect(client, recorded);
   }
 
   /** Carries out what depends on keys of one partition, or of SEVERAL, as {@linkcode ReadsThenWrites} does. */
@@ -263,7 +325,17 @@ export class Door {
       : client.isStrict
       ? this.#strictRevisions
       : this.#revisions;
-    return await this.#prepared(client, await revisions.submit(partition, draft, client));
+    const scope = this.#scopeFor(client);
+    const denial = scope?.checkKeys("lookup", draft.keys);
+    if (denial !== undefined) return denial;
+    const { authors } = this.tracking;
+    if (scope !== undefined) draft = scopedDraft(draft, scope);
+    if (authors !== undefined) {
+      draft = reportingDraft(draft, (key, revision) => authors.record(client, key, revision));
+    }
+    const submitted = revisions.submit(partition, draft, client);
+    authors?.expect(client, submitted);
+    return await this.#prepared(client, await submitted);
   }
 
   #spreadOf(client: Client): ReadsThenWrites {

@@ -2,6 +2,7 @@
 // so they stand only where nothing was done and nothing will be. UNKNOWN is our own: the command may have been carried
 // out, or may yet be.
 
+import { latin1FromBytes, utf8Bytes } from "../base/bytes.ts";
 import type { Failure } from "../node/service.ts";
 import type { OperationError } from "../store/types.ts";
 import { CommandError } from "./commands/command.ts";
@@ -51,6 +52,8 @@ export function failureReply({ code, outcome, detail }: Failure): ErrorReply {
   switch (code) {
     case "no-leader":
       return new ErrorReply(`CLUSTERDOWN ${detail}`);
+    case "forbidden":
+      return new ErrorReply(`NOPERM ${latin1FromBytes(utf8Bytes(detail))}`);
     case "disk-full":
       return new ErrorReply(`MISCONF Writes are refused: ${detail}`);
     case "memory-full":

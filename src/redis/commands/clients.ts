@@ -23,6 +23,7 @@ function flagsOf(client: Client): string {
     transaction !== undefined && "x",
     endWait !== undefined && "b",
     tracked !== undefined && "t",
+    tracked?.isRedirectBroken && "R",
     tracked?.wish.prefixes !== undefined && "B",
   ];
   return flags.filter(Boolean).join("") || "N";
@@ -82,9 +83,17 @@ function isOfType(type: string): (client: Client) => boolean {
   }
 }
 
-function list({ door, words }: Call): Reply {
+/** Returns the connections that the caller may see: its token's own, if that is limited to prefixes. */
+function visibleClients({ client: { principal }, door }: Call): Client[] {
+  const all = [...door.clients()];
+  if (principal?.prefixes === undefined) return all;
+  return all.filter((other) => other.principal?.name === principal.name);
+}
+
+function list(call: Call): Reply {
+  const { door, words } = call;
   const [, filter, ...values] = words;
-  let clients = [...door.clients()];
+  let clients = visibleClients(call);
   switch (filter?.toUpperCase()) {
     case undefined:
       break;
@@ -128,14 +137,15 @@ function isWanted(client: Client, filter: string, value: string): boolean {
   }
 }
 
-function kill({ client, door, words }: Call): Reply {
+function kill(call: Call): Reply {
+  const { client, words } = call;
   const cut = (one: Client) => {
     // This client gets its answer first.
     if (one === client) client.isLeaving = true;
     else one.line.cut();
   };
   if (words.length === 2) {
-    const found = [...door.clients()].find(({ remote }) => remote === words[1]);
+    const found = visibleClients(call).find(({ remote }) => remote === words[1]);
     if (found === undefined) throw new CommandError("ERR No such client");
     cut(found);
     return OK;
@@ -148,21 +158,21 @@ function kill({ client, door, words }: Call): Reply {
     else if (/^(?:yes|no)$/i.test(words[i + 1])) skipsMe = words[i + 1].toLowerCase() === "yes";
     else throw syntaxError();
   }
-  const doomed = [...door.clients()].filter((one) =>
+  const doomed = visibleClients(call).filter((one) =>
     filters.every(([filter, value]) => isWanted(one, filter, value)) && !(skipsMe && one === client)
   );
   for (const one of doomed) cut(one);
   return doomed.length;
 }
 
-function unblock({ door, words }: Call): Reply {
-  const [, id, how = "TIMEOUT", ...rest] = words;
+function unblock(call: Call): Reply {
+  const [, id, how = "TIMEOUT", ...rest] = call.words;
   const asError = how.toUpperCase() === "ERROR";
   if (rest.length > 0 || !asError && how.toUpperCase() !== "TIMEOUT") {
     throw new CommandError("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
   }
   const wanted = integerOf(id);
-  const found = [...door.clients()].find((client) => client.id === wanted);
+  const found = visibleClients(call).find((client) => client.id === wanted);
   if (found?.endWait === undefined) return 0;
   found.endWait(
     asError ? new ErrorReply("UNBLOCKED client unblocked via CLIENT UNBLOCK") : NO_LIST,

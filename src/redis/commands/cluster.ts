@@ -1,6 +1,7 @@
 // CLUSTER: which nodes lead which slots. Names leaders only: clients would read from other nodes that it names, and
 // write to them.
 
+import { allowedParts } from "../../auth/mod.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
 import { pageAfter, type PageQuery } from "../../store/mod.ts";
 import type { Key } from "../../store/types.ts";
@@ -80,7 +81,7 @@ function slotIn(text: string): number {
   return slot;
 }
 
-/** Keys of a slot, `limit` at most. */
+/** Returns up to `limit` keys of a slot, among those that the client may see. */
 async function keysIn({ door, client }: Call, slot: number, limit: number): Promise<Key[] | Reply> {
   const { routing } = door.service.cluster();
   const own = routing.find(({ slots }) =>
@@ -88,26 +89,24 @@ async function keysIn({ door, client }: Call, slot: number, limit: number): Prom
   );
   const found: Key[] = [];
   if (own === undefined || !door.partitionsFor(client).includes(own.partition)) return found;
-  let query: PageQuery | undefined = {
-    start: "",
-    end: undefined,
-    reverse: false,
-    want: "keys",
-    limit: Number.MAX_SAFE_INTEGER,
-    sizeBytesMax: 256 * 1024,
-  };
-  while (query !== undefined && found.length < limit) {
-    const answer = await door.service.scanPage(
-      own.partition,
-      query,
-      undefined,
-      door.optionsFor(client),
-    );
-    if (!answer.ok) return failureReply(answer);
-    for (const { key } of answer.records) {
-      if (slotOf(key) === slot && found.length < limit) found.push(key);
+  const service = door.serviceFor(client);
+  const options = door.optionsFor(client);
+  for (const range of allowedParts(client.principal, { start: "", end: undefined })) {
+    let query: PageQuery | undefined = {
+      ...range,
+      reverse: false,
+      want: "keys",
+      limit: Number.MAX_SAFE_INTEGER,
+      sizeBytesMax: 256 * 1024,
+    };
+    while (query !== undefined && found.length < limit) {
+      const answer = await service.scanPage(own.partition, query, undefined, options);
+      if (!answer.ok) return failureReply(answer);
+      for (const { key } of answer.records) {
+        if (slotOf(key) === slot && found.length < limit) found.push(key);
+      }
+      query = answer.resume === undefined ? undefined : pageAfter(query, answer.resume);
     }
-    query = answer.resume === undefined ? undefined : pageAfter(query, answer.resume);
   }
   return found;
 }

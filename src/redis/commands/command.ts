@@ -1,6 +1,7 @@
 // What one command is: its name, its arguments, and how it is carried out. A command never touches the store itself: it
 // says which operations it needs, and makes a reply of their results.
 
+import type { Role } from "../../auth/mod.ts";
 import type {
   Expiry,
   Key,
@@ -163,6 +164,8 @@ export type Command = Manner & {
   readonly immediate?: boolean;
   /** The same for clients of another database, where it is more than other names for its keys. */
   readonly inDatabase?: (database: number) => Command;
+  /** The roles that it needs, if its flags do not imply them. */
+  readonly roles?: (words: readonly string[]) => readonly Role[];
   /** Whether a command that writes also tells what was there. */
   readonly reveals?: (words: readonly string[]) => boolean;
 };

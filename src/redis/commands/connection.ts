@@ -29,7 +29,7 @@ function auth({ client, door, words }: Call): Reply {
         "your configuration is correct?",
     );
   }
-  login(client, door.access, second === undefined ? undefined : first, second ?? first);
+  login(client, door, second === undefined ? undefined : first, second ?? first);
   return OK;
 }
 
@@ -67,8 +67,8 @@ function hello({ client, door, words }: Call): Reply {
     resp = version === "2" ? 2 : 3;
   }
   const { user, password, name } = helloOptions(options);
-  if (password !== undefined) login(client, door.access, user, password);
-  if (!isProven(client, door.access)) {
+  if (password !== undefined) login(client, door, user, password);
+  if (!isProven(client, door)) {
     throw new CommandError(
       `${
         NO_AUTH.split(" ")[0]
@@ -148,7 +148,8 @@ export const CONNECTION_COMMANDS: readonly Command[] = [
     arity: -2,
     flags: [...ALWAYS, "no_auth"],
     summary: "Shows a token.",
-    answer: auth,
+    // Commands before it in a pipeline must finish with the rights that admitted them.
+    steps: auth,
   },
   {
     ...BASE,

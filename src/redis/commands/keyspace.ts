@@ -6,7 +6,7 @@ import { REDIS_KEYS_SIZE_BYTES_MAX, REDIS_SCAN_COUNT_MAX } from "../../base/limi
 import type { PageAnswer } from "../../node/service.ts";
 import { pageAfter, type PageQuery } from "../../store/mod.ts";
 import type { Key, RecordView } from "../../store/types.ts";
-import { allowsKey } from "../../auth/mod.ts";
+import { allowedParts, allowsKey } from "../../auth/mod.ts";
 import { RequestOutcome } from "../../node/request_outcome.ts";
 import { clearPartition } from "../clearing.ts";
 import { endOfPrefix } from "../cursors.ts";
@@ -35,32 +35,35 @@ const ALL: PageQuery = {
 /** Throws CommandError if the partition does not answer. */
 async function page(call: Call, partition: PartitionId, query: PageQuery): Promise<PageAnswer> {
   const { door, client } = call;
-  const answer = await door.service.scanPage(partition, query, undefined, door.optionsFor(client));
+  const answer = await door.serviceFor(client).scanPage(
+    partition,
+    query,
+    undefined,
+    door.optionsFor(client),
+  );
   if (!answer.ok) throw new CommandError(failureReply(answer).text);
   return answer;
 }
 
-/** The client's name of a key, if it matches and the client may see it. */
+/** The client's name of a key, if it matches. */
 function visible(call: Call, pattern: string): (record: RecordView) => Key | undefined {
   const matches = matcherOf(pattern);
-  const { client: { principal }, database = 0 } = call;
+  const { database = 0 } = call;
   const prefixLength = prefixOfDatabase(database).length;
   return ({ key }) => {
     const name = key.slice(prefixLength);
-    return matches(name) && (principal === undefined || allowsKey(principal, key))
-      ? name
-      : undefined;
+    return matches(name) ? name : undefined;
   };
 }
 
-/** Where keys of the client's database that match a pattern can be. */
-function rangesOf({ database = 0 }: Call, pattern = ""): KeyRange[] {
+/** Returns the ranges that can hold keys which match the pattern and which the client may see. */
+function rangesOf({ client, database = 0 }: Call, pattern = ""): KeyRange[] {
   const prefix = prefixOfDatabase(database) + prefixOf(pattern);
   const prefixEnd = endOfPrefix(prefix);
   return rangesOfDatabase(database).map(({ start, end }) => ({
     start: prefix > start ? prefix : start,
     end: end === undefined || prefixEnd !== undefined && prefixEnd < end ? prefixEnd : end,
-  })).filter(({ start, end }) => end === undefined || start < end);
+  })).flatMap((range) => allowedParts(client.principal, range));
 }
 
 interface ScanOptions {
@@ -101,7 +104,7 @@ async function scan(call: Call): Promise<Reply> {
   const partitions = door.partitionsFor(client);
   const position = words[1] === "0"
     ? { partition: 0, after: undefined }
-    : door.cursors.find(words[1]);
+    : door.cursors.find(client, words[1]);
   if (position === undefined) throw new CommandError("ERR invalid cursor");
   const ranges = rangesOf(call, pattern);
   const nameOf = visible(call, pattern);
@@ -124,22 +127,22 @@ async function scan(call: Call): Promise<Reply> {
           if (name === undefined || type !== undefined && typeOf(record) !== type) continue;
           found.push(name);
           if (found.length === count && record !== records.at(-1)) {
-            return [door.cursors.keep({ partition, after: record.key }), found];
+            return [door.cursors.keep(client, { partition, after: record.key }), found];
           }
         }
         left -= Math.max(1, records.length);
         // A page may end without a key, where what it looked at had expired.
         if (resume !== undefined && left <= 0) {
-          return [door.cursors.keep({ partition, after: resume }), found];
+          return [door.cursors.keep(client, { partition, after: resume }), found];
         }
         query = resume === undefined ? undefined : pageAfter(query, resume);
       }
       if (left <= 0 && range.end !== undefined && range !== ranges.at(-1)) {
-        return [door.cursors.keep({ partition, after: range.end }), found];
+        return [door.cursors.keep(client, { partition, after: range.end }), found];
       }
     }
     if (left <= 0 && partition !== partitions.at(-1)) {
-      return [door.cursors.keep({ partition: partition + 1, after: undefined }), found];
+      return [door.cursors.keep(client, { partition: partition + 1, after: undefined }), found];
     }
   }
   return ["0", found];
@@ -259,7 +262,7 @@ async function flush(call: Call): Promise<Reply> {
   const outcome = new RequestOutcome();
   const failures = await Promise.all(
     door.partitionsFor(client).map((partition) =>
-      clearPartition(door.service, partition, ranges, door.optionsFor(client), outcome)
+      clearPartition(door.serviceFor(client), partition, ranges, door.optionsFor(client), outcome)
     ),
   );
   const failure = failures.find((one) => one !== undefined);

@@ -1,21 +1,21 @@
 // Publish and subscribe. A subscription is confirmed as what it brings is delivered: by lines that belong to no request.
 
 import { allowsKey } from "../../auth/mod.ts";
+import { maySubscribe, ownsName } from "../push/channel_access.ts";
 import type { Listening } from "../push/channels.ts";
 import type { Client } from "../client.ts";
 import { matcherOf, prefixOf } from "../patterns.ts";
 import { NOTHING, PushReply, type Reply } from "../protocol/reply.ts";
 import { type Call, type Command, CommandError } from "./command.ts";
 
-/** Where keys are limited, so are channels. Throws CommandError. */
-function checkNames({ principal }: Client, how: Listening, names: readonly string[]): void {
-  if (principal === undefined) return;
-  if (names.every((name) => allowsKey(principal, how === "pattern" ? prefixOf(name) : name))) {
-    return;
+const NO_PERMISSION =
+  "NOPERM this user has no permissions to access one of the channels used as arguments";
+
+/** Throws CommandError if the channel is outside the client's prefixes. */
+function checkPublisher({ principal }: Client, channel: string): void {
+  if (principal !== undefined && !allowsKey(principal, channel)) {
+    throw new CommandError(NO_PERMISSION);
   }
-  throw new CommandError(
-    "NOPERM this user has no permissions to access one of the channels used as arguments",
-  );
 }
 
 /** As Redis counts: shards apart from the others. */
@@ -25,7 +25,9 @@ function countFor(client: Client, how: Listening): number {
 
 function subscribing(how: Listening): (call: Call) => Promise<Reply> {
   return async ({ client, door, words: [name, ...names] }) => {
-    checkNames(client, how, names);
+    if (!names.every((one) => maySubscribe(client.principal, one, how === "pattern"))) {
+      throw new CommandError(NO_PERMISSION);
+    }
     for (const one of names) {
       door.channels.subscribe(client, how, one);
       if (door.notifications.ready !== undefined) await door.notifications.ready;
@@ -54,26 +56,31 @@ function publishing(
   const publish = ({ door, words }: Call) => door.channels.publish(isShard, words[1], words[2]);
   return {
     answer: ({ client, door, words }) => {
-      checkNames(client, "channel", [words[1]]);
+      checkPublisher(client, words[1]);
       return door.channels.listeners(isShard, words[1]);
     },
     after: (call) => void publish(call),
     alone: (call) => {
-      checkNames(call.client, "channel", [call.words[1]]);
+      checkPublisher(call.client, call.words[1]);
       return publish(call);
     },
   };
 }
 
+/** Returns the channels or patterns in use on any node that the client may know of. */
+async function visibleNames({ client, door }: Call, how: Listening): Promise<string[]> {
+  return (await door.channels.names(how))
+    .filter((name) => ownsName(client.principal, how === "pattern" ? prefixOf(name) : name));
+}
+
 function channelsNamed(how: Listening): (call: Call) => Promise<Reply> {
-  return async ({ door, words }) =>
-    (await door.channels.names(how)).filter(matcherOf(words[1] ?? "*"));
+  return async (call) => (await visibleNames(call, how)).filter(matcherOf(call.words[1] ?? "*"));
 }
 
 function counts(how: Listening): (call: Call) => Promise<Reply> {
-  return async ({ door, words: [, ...names] }) => {
+  return async ({ client, door, words: [, ...names] }) => {
     const found = await door.channels.counts(how, names);
-    return names.flatMap((name, i) => [name, found[i]]);
+    return names.flatMap((name, i) => [name, ownsName(client.principal, name) ? found[i] : 0]);
   };
 }
 
@@ -184,6 +191,6 @@ export const PUBSUB_COMMANDS: readonly Command[] = [
     name: "pubsub|numpat",
     arity: 2,
     summary: "How many patterns clients listen to.",
-    steps: async ({ door }) => (await door.channels.names("pattern")).length,
+    steps: async (call) => (await visibleNames(call, "pattern")).length,
   },
 ];

@@ -1,8 +1,10 @@
 // What the node says of itself: INFO, CONFIG GET, TIME, ROLE, WAIT.
 
+import { allowsKey } from "../../auth/mod.ts";
 import { REDIS_CLIENTS_MAX } from "../../base/limits.ts";
+import type { Client } from "../client.ts";
 import type { Door } from "../door.ts";
-import { DATABASES } from "../databases.ts";
+import { DATABASES, prefixOfDatabase } from "../databases.ts";
 import { syntaxError, wrongArguments } from "../errors.ts";
 import { eventFlagsOf } from "../push/notifications.ts";
 import { MapReply, OK, type Reply, Status, TextReply } from "../protocol/reply.ts";
@@ -39,9 +41,12 @@ function memoryFields({ memoryBytes, service, tally }: Door): Fields {
   };
 }
 
-function keyspaceFields({ keyCounts }: Door): Fields {
+/** Lists the databases that the client may read in full, as DBSIZE requires. */
+function keyspaceFields({ keyCounts }: Door, { principal }: Client): Fields {
   const fields: Record<string, string> = {};
+  if (principal?.roles.has("read") === false) return fields;
   keyCounts.all.forEach((keys, database) => {
+    if (principal !== undefined && !allowsKey(principal, prefixOfDatabase(database))) return;
     if (keys > 0) fields[`db${database}`] = `keys=${keys},expires=0,avg_ttl=0`;
   });
   return fields;
@@ -69,7 +74,7 @@ function statsFields({ channels, clock, tally, tracking }: Door): Fields {
 }
 
 /** INFO's sections by their names, in the order in which Redis has them. */
-const SECTIONS: Readonly<Record<string, (door: Door) => Fields>> = {
+const SECTIONS: Readonly<Record<string, (door: Door, client: Client) => Fields>> = {
   Server: ({ clock, service, startedMs, port }) => ({
     redis_version: REDIS_VERSION,
     redis_mode: "cluster",
@@ -115,13 +120,15 @@ const SECTIONS: Readonly<Record<string, (door: Door) => Fields>> = {
 
 const ALL_SECTIONS: ReadonlySet<string> = new Set(["all", "default", "everything"]);
 
-function info({ door, words }: Call): Reply {
+function info({ client, door, words }: Call): Reply {
   const wanted = new Set(words.slice(1).map((name) => name.toLowerCase()));
   const all = wanted.size === 0 || [...wanted].some((name) => ALL_SECTIONS.has(name));
   const parts: string[] = [];
   for (const [name, fieldsOf] of Object.entries(SECTIONS)) {
     if (!all && !wanted.has(name.toLowerCase())) continue;
-    const lines = Object.entries(fieldsOf(door)).map(([field, value]) => `${field}:${value}\r\n`);
+    const lines = Object.entries(fieldsOf(door, client)).map(([field, value]) =>
+      `${field}:${value}\r\n`
+    );
     parts.push(`# ${name}\r\n${lines.join("")}`);
   }
   return new TextReply(parts.join("\r\n"));

@@ -2,6 +2,7 @@
 
 import { allowsKey } from "../../auth/mod.ts";
 import type { Client } from "../client.ts";
+import { prefixOfDatabase } from "../databases.ts";
 import { syntaxError } from "../errors.ts";
 import { MapReply, OK, type Reply, SetReply } from "../protocol/reply.ts";
 import type { TrackingOptions } from "../push/tracking.ts";
@@ -11,31 +12,51 @@ import { type Call, type Command, CommandError } from "./command.ts";
 const OTHER_MODE = "before disabling tracking for this client, and then re-enabling it with a " +
   "different mode.";
 
+/** The options of CLIENT TRACKING as they were given. */
+interface GivenOptions {
+  readonly redirect: number | undefined;
+  readonly isBroadcast: boolean;
+  readonly noLoop: boolean;
+  readonly prefixes: readonly string[];
+  readonly modes: ReadonlySet<"optin" | "optout">;
+}
+
 /** Throws CommandError. */
-function wishOf({ client, door, words }: Call): TrackingOptions {
+function parseOptions({ client, door, words }: Call): GivenOptions {
   let redirect: number | undefined;
   let isBroadcast = false;
   let noLoop = false;
   const prefixes: string[] = [];
-  const given = new Set<string>();
+  const modes = new Set<"optin" | "optout">();
   for (let i = 2; i < words.length; i++) {
     const option = words[i].toUpperCase();
     if (option === "REDIRECT" && i + 1 < words.length) {
-      const id = integerOf(words[++i]);
-      if (![...door.clients()].some((one) => one.id === id)) {
+      if (redirect !== undefined) {
+        throw new CommandError("ERR A client can only redirect to a single other client");
+      }
+      redirect = integerOf(words[++i]);
+      if (door.tracking.redirectTarget(client, redirect) === undefined) {
         throw new CommandError("ERR The client ID you want redirect to does not exist");
       }
-      redirect = id;
     } else if (option === "BCAST") isBroadcast = true;
     else if (option === "NOLOOP") noLoop = true;
-    else if (option === "OPTIN" || option === "OPTOUT") given.add(option.toLowerCase());
+    else if (option === "OPTIN") modes.add("optin");
+    else if (option === "OPTOUT") modes.add("optout");
     else if (option === "PREFIX" && i + 1 < words.length) prefixes.push(words[++i]);
     else throw syntaxError();
   }
+  return { redirect, isBroadcast, noLoop, prefixes, modes };
+}
+
+/** Combines the options of CLIENT TRACKING ON with those in effect. Throws CommandError. */
+function combineOptions(
+  client: Client,
+  { redirect, isBroadcast, noLoop, prefixes, modes }: GivenOptions,
+): TrackingOptions {
   if (prefixes.length > 0 && !isBroadcast) {
     throw new CommandError("ERR PREFIX option requires BCAST mode to be enabled");
   }
-  const [counts] = given as Set<"optin" | "optout">;
+  const [counts] = modes;
   const before = client.tracked?.wish;
   if (before !== undefined && isBroadcast !== (before.prefixes !== undefined)) {
     throw new CommandError(`ERR You can't switch BCAST mode on/off ${OTHER_MODE}`);
@@ -43,7 +64,7 @@ function wishOf({ client, door, words }: Call): TrackingOptions {
   if (isBroadcast && counts !== undefined) {
     throw new CommandError("ERR OPTIN and OPTOUT are not compatible with BCAST");
   }
-  if (given.size > 1) {
+  if (modes.size > 1) {
     throw new CommandError("ERR You can't specify both OPTIN mode and OPTOUT mode");
   }
   if (
@@ -62,7 +83,7 @@ function wishOf({ client, door, words }: Call): TrackingOptions {
 
 /** Throws CommandError. */
 function addPrefix(
-  { principal }: Client,
+  { principal, database }: Client,
   prefixes: string[],
   prefix: string,
   before: TrackingOptions | undefined,
@@ -76,7 +97,10 @@ function addPrefix(
         : `ERR Prefix '${other}' overlaps with another provided prefix '${prefix}'. Prefixes for a single client must not overlap.`,
     );
   }
-  if (principal !== undefined && !allowsKey(principal, prefix)) {
+  if (
+    principal !== undefined &&
+    ![prefix, prefixOfDatabase(database) + prefix].some((key) => allowsKey(principal, key))
+  ) {
     throw new CommandError(
       "NOPERM this user has no permissions to access one of the keys used as arguments",
     );
@@ -88,9 +112,9 @@ async function track(call: Call): Promise<Reply> {
   const { client, door, words } = call;
   const mode = words[1].toUpperCase();
   if (mode !== "ON" && mode !== "OFF") throw syntaxError();
-  const wish = wishOf(call);
+  const given = parseOptions(call);
   if (mode === "OFF") door.tracking.end(client);
-  else await door.tracking.begin(client, wish);
+  else await door.tracking.begin(client, combineOptions(client, given));
   return OK;
 }
 
@@ -129,11 +153,12 @@ function trackingInfo({ client }: Call): Reply {
     if (wish.counts !== "all") flags.push(wish.counts);
     if (caching !== undefined) flags.push(caching ? "caching-yes" : "caching-no");
     if (wish.noLoop) flags.push("noloop");
+    if (tracked.isRedirectBroken) flags.push("broken_redirect");
   }
   return new MapReply([
     ["flags", new SetReply(flags)],
     ["redirect", redirectOf(client)],
-    ["prefixes", (tracked?.wish.prefixes ?? []).filter((prefix) => prefix !== "")],
+    ["prefixes", tracked?.wish.prefixes?.toSorted() ?? []],
   ]);
 }
 
@@ -149,6 +174,7 @@ export const TRACKING_COMMANDS: readonly Command[] = [
     name: "client|tracking",
     arity: -3,
     summary: "Has the connection be told of keys that it has read, once they change.",
+    roles: ([, mode]) => /^off$/i.test(mode) ? [] : ["read"],
     steps: track,
   },
   {

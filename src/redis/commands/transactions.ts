@@ -123,6 +123,7 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     since: "2.2.0",
     summary: "Has EXEC do nothing if a key changes before.",
     keys: { first: 1, last: -1, step: 1 },
+    roles: () => ["read"],
     steps: watch,
   },
   {

@@ -17,6 +17,7 @@ import {
   plainRecord,
   runExtendedTxn,
   storedLength,
+  touchedBy,
   txnLimits,
 } from "../../store/mod.ts";
 import type {
@@ -110,6 +111,9 @@ export interface DryRunLimits {
   readonly spansPartitions?: boolean;
 }
 
+/** Is called before a key is read or written. May throw {@linkcode Impossible}. */
+type KeyObserver = (key: Key, writes: boolean) => void;
+
 /** Later than that of any record. */
 const NEXT_REVISION = Number.MAX_SAFE_INTEGER;
 
@@ -122,7 +126,8 @@ export class DryRun implements Structures {
   readonly #kept: KeptStructures | undefined;
   readonly #spansPartitions: boolean;
   readonly #changes: NetChanges;
-  readonly #after: (() => void)[] = [];
+  readonly #after: ((appliedIndex: LogIndex) => void)[] = [];
+  #observer: KeyObserver | undefined;
   readonly #drafts: LongDraft[] = [];
   #writtenBytes = 0;
   /** *Invariant:* a changed one is newer than what the overlay has of its key. */
@@ -161,14 +166,29 @@ export class DryRun implements Structures {
       this.#basis.size >= TXN_COMPARES_MAX / 2;
   }
 
+  /** Runs `body`, and shows `observer` every key that it accesses. Calls may be nested. */
+  observe<T>(observer: KeyObserver, body: () => T): T {
+    const outer = this.#observer;
+    this.#observer = outer === undefined ? observer : (key, writes) => {
+      outer(key, writes);
+      observer(key, writes);
+    };
+    try {
+      return body();
+    } finally {
+      this.#observer = outer;
+    }
+  }
+
   /** What the key holds by now. Throws {@linkcode Unread}, {@linkcode Impossible}. */
   get(key: Key): RecordView | undefined {
+    this.#observer?.(key, false);
     this.#close(key);
     return this.#overlay.get(key);
   }
 
   /** Has `step` run once what is tried has taken effect. */
-  afterwards(step: () => void): void {
+  afterwards(step: (appliedIndex: LogIndex) => void): void {
     this.#after.push(step);
   }
 
@@ -182,6 +202,7 @@ export class DryRun implements Structures {
 
   /** Has what is tried committed only if these hold, even if it changes nothing. */
   demand(compares: readonly TxnCompare[]): void {
+    for (const { key } of compares) this.#observer?.(key, false);
     this.#basis.demand(compares);
   }
 
@@ -192,6 +213,10 @@ export class DryRun implements Structures {
   }
 
   #lookAt(operations: readonly TxnOperation[]): void {
+    if (this.#observer !== undefined) {
+      const touched = touchedBy({ kind: "txn", compares: [], then: operations, else: [] });
+      for (const { start, writes } of touched) this.#observer(start, writes);
+    }
     for (const operation of operations) if ("key" in operation) this.get(operation.key);
   }
 
@@ -301,7 +326,9 @@ export class DryRun implements Structures {
   // ------------------------------------------------------------------------------------------- structures
 
   need(keys: Iterable<Key>): void {
-    this.#basis.need(keys);
+    const needed = [...keys];
+    for (const key of needed) this.#observer?.(key, false);
+    this.#basis.need(needed);
   }
 
   heldBy(key: Key): Held | undefined {
@@ -320,6 +347,7 @@ export class DryRun implements Structures {
   }
 
   find<K extends Kind>(key: Key, kind: K): StructureKinds[K] | undefined {
+    this.#observer?.(key, false);
     const opened = this.#opened.get(key);
     if (opened?.kind === kind && !isNothing(opened.structure)) {
       return opened.structure as StructureKinds[K];
@@ -367,11 +395,13 @@ export class DryRun implements Structures {
   }
 
   changed(key: Key): void {
+    this.#observer?.(key, true);
     const opened = this.#opened.get(key);
     if (opened !== undefined) opened.isChanged = true;
   }
 
   replace<K extends Kind>(key: Key, kind: K, structure: StructureKinds[K]): void {
+    this.#observer?.(key, true);
     this.get(key);
     this.#opened.set(key, { kind, structure, isChanged: true, expiry: "none" });
   }
@@ -404,7 +434,7 @@ export class DryRun implements Structures {
   /** What was tried has taken effect, in the entry of this index if it changes anything. */
   done(appliedIndex: LogIndex): void {
     const own: number = appliedIndex; // a revision is the log index of the change
-    for (const step of this.#after.splice(0)) step();
+    for (const step of this.#after.splice(0)) step(appliedIndex);
     for (const [key, { kind, structure }] of this.#kept === undefined ? [] : this.#opened) {
       const record = this.#overlay.get(key);
       if (record === undefined || isLongStructure(structure) || isNothing(structure)) continue;

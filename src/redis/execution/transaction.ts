@@ -191,10 +191,11 @@ function revisionsOf(watched: Watched): ReadonlyMap<Key, Revision> {
  * reach so far back.
  */
 async function stillAbsent(
-  { door: { service } }: Call,
+  { door, client }: Call,
   key: Key,
   seenAt: LogIndex,
 ): Promise<TxnCompare | undefined> {
+  const service = door.serviceFor(client);
   const partition = service.partitionOf(key);
   const revision: number = seenAt; // a revision is the log index of the change
   let position: WatchPosition = { revision, subIndex: WHOLE_REVISION };

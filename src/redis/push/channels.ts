@@ -3,9 +3,11 @@
 // later.
 
 import { BytesReader, BytesWriter } from "../../base/codec.ts";
+import type { Key } from "../../store/types.ts";
 import type { Client } from "../client.ts";
 import { type Matcher, matcherOf } from "../patterns.ts";
 import { PushReply } from "../protocol/reply.ts";
+import { mayReceive } from "./channel_access.ts";
 
 /** How a client listens: to a channel, to all whose names match, or to a channel of a cluster's own kind. */
 export type Listening = "channel" | "pattern" | "shard";
@@ -119,9 +121,12 @@ export class Channels {
     );
   }
 
-  /** Sends a message to clients of this node; `isMeant`: only to those who listen to such names. */
-  tellHere(channel: string, message: string, isMeant?: (name: string) => boolean): void {
-    this.#deliver(false, channel, message, isMeant);
+  /**
+   * Sends a notification about `key` to the clients of this node that may read it. `isMeant` selects
+   * the patterns that receive it.
+   */
+  notify(key: Key, channel: string, message: string, isMeant?: (name: string) => boolean): void {
+    this.#deliver(false, channel, message, key, isMeant);
   }
 
   /** How many get the message. */
@@ -129,11 +134,13 @@ export class Channels {
     isShard: boolean,
     channel: string,
     message: string,
+    key?: Key,
     isMeant: (name: string) => boolean = () => true,
   ): number {
     let count = 0;
     const tell = (clients: Iterable<Client>, reply: PushReply) => {
-      for (const { line } of clients) {
+      for (const { line, principal } of clients) {
+        if (!mayReceive(principal, channel, key)) continue;
         line.push(reply);
         count++;
       }

@@ -4,13 +4,12 @@
 import type { Clock } from "../../platform/ports.ts";
 import type { WatchEvent } from "../../store/types.ts";
 import type { Changes } from "./changes.ts";
+import { NOTIFICATION_PREFIX } from "./channel_access.ts";
 import type { Channels, Listening } from "./channels.ts";
 import { nameOfKey } from "../databases.ts";
 import { prefixOf } from "../patterns.ts";
 import { kindOf } from "../structures/structure.ts";
 
-/** What the names of all these channels begin with. */
-const PREFIX = "__key";
 /** Kinds of events in the order in which Redis has them; `A` stands for those before `n`. */
 const CLASSES = "g$lshzxetd";
 const REST = "nKEm";
@@ -35,7 +34,7 @@ export function eventFlagsOf(text: string): string | undefined {
 
 /** Whether the name is that of such channels, and not just one that also fits them. */
 function isMeant(name: string): boolean {
-  return name.startsWith(PREFIX);
+  return name.startsWith(NOTIFICATION_PREFIX);
 }
 
 /** The cluster's setting: the latest one counts at all nodes. */
@@ -89,8 +88,9 @@ export class Notifications {
     if (how === "shard") return;
     const start = how === "pattern" ? prefixOf(name) : name;
     if (isMeant(start)) this.#audiences.meant += change;
-    else if (how === "pattern" && PREFIX.startsWith(start)) this.#audiences.others += change;
-    else return;
+    else if (how === "pattern" && NOTIFICATION_PREFIX.startsWith(start)) {
+      this.#audiences.others += change;
+    } else return;
     this.#review();
   }
 
@@ -135,7 +135,7 @@ export class Notifications {
     const isWanted = flags.includes(eventClass) || isAmongAll && (!isOn || flags.includes("A"));
     if (!isWanted) return;
     const tell = (channel: string, message: string) =>
-      this.#channels.tellHere(channel, message, isOn ? undefined : isMeant);
+      this.#channels.notify(key, channel, message, isOn ? undefined : isMeant);
     if (!isOn || flags.includes("K")) tell(`__keyspace@${database}__:${name}`, event);
     if (!isOn || flags.includes("E")) tell(`__keyevent@${database}__:${event}`, name);
   }

@@ -1,16 +1,17 @@
 // Caches at clients: who has read which keys, or wants to know of which, and is told when they change. A client is told once
 // of a key that it has read; reading it again begins anew.
 
+import { allowsKey } from "../../auth/mod.ts";
 import { REDIS_TRACKED_KEYS_MAX } from "../../base/limits.ts";
-import type { Key } from "../../store/types.ts";
+import type { Clock } from "../../platform/ports.ts";
+import type { Key, WatchEvent } from "../../store/types.ts";
+import { Authors } from "./authors.ts";
+import { INVALIDATION_CHANNEL } from "./channel_access.ts";
 import type { Changes } from "./changes.ts";
 import type { Client } from "../client.ts";
 import { type Command, keysOf } from "../commands/command.ts";
 import { nameOfKey } from "../databases.ts";
 import { PushReply } from "../protocol/reply.ts";
-
-/** Where clients of version 2 of the protocol listen for what is told to another connection of theirs. */
-const CHANNEL = "__redis__:invalidate";
 
 /** What a client has asked for by CLIENT TRACKING. */
 export interface TrackingOptions {
@@ -20,6 +21,7 @@ export interface TrackingOptions {
   readonly prefixes: readonly string[] | undefined;
   /** Which reads count: all; those after CACHING YES; all but those after CACHING NO. */
   readonly counts: "all" | "optin" | "optout";
+  /** Whether its own writes cause no invalidations. */
   readonly noLoop: boolean;
 }
 
@@ -32,6 +34,8 @@ export interface Tracked {
   readonly keys: Set<Key>;
   /** Those of them that it is reading. */
   reading: Key[];
+  /** Whether an invalidation was lost because the connection to redirect to had gone. */
+  isRedirectBroken: boolean;
 }
 
 export class Tracking {
@@ -40,8 +44,12 @@ export class Tracking {
   /** Read by whom; what was read first stands first. */
   readonly #readers = new Map<Key, Set<Client>>();
   readonly #clients = new Set<Client>();
+  readonly #clock: Clock;
+  readonly #noLoopClients = new Set<Client>();
+  #authors: Authors | undefined;
 
-  constructor(changes: Changes, clientOf: (id: number) => Client | undefined) {
+  constructor(changes: Changes, clock: Clock, clientOf: (id: number) => Client | undefined) {
+    this.#clock = clock;
     this.#changes = changes;
     this.#clientOf = clientOf;
   }
@@ -51,10 +59,28 @@ export class Tracking {
     return this.#readers.size;
   }
 
+  /** The record that all writes must be reported to; undefined while no client uses NOLOOP. */
+  get authors(): Authors | undefined {
+    return this.#authors;
+  }
+
+  /** Returns the connection with this ID, if it has the same token as `client`. */
+  redirectTarget(client: Client, id: number): Client | undefined {
+    const target = this.#clientOf(id);
+    return target?.token === client.token ? target : undefined;
+  }
+
+  #setNoLoop(client: Client, noLoop: boolean): void {
+    if (noLoop) this.#noLoopClients.add(client);
+    else this.#noLoopClients.delete(client);
+    this.#authors = this.#noLoopClients.size === 0 ? undefined : this.#authors ?? new Authors();
+  }
+
   /** Resolves once no change is missed any more. */
   async begin(client: Client, wish: TrackingOptions): Promise<void> {
     const keys = client.tracked?.keys ?? new Set();
-    client.tracked = { wish, caching: undefined, keys, reading: [] };
+    client.tracked = { wish, caching: undefined, keys, reading: [], isRedirectBroken: false };
+    this.#setNoLoop(client, wish.noLoop);
     this.#clients.add(client);
     await this.#changes.follow(this);
   }
@@ -63,6 +89,7 @@ export class Tracking {
     if (client.tracked === undefined) return;
     for (const key of client.tracked.keys) this.#forget(client, key);
     client.tracked = undefined;
+    this.#setNoLoop(client, false);
     this.#clients.delete(client);
     if (this.#clients.size === 0) this.#changes.forget(this);
   }
@@ -76,9 +103,9 @@ export class Tracking {
   reads(client: Client, command: Command, words: readonly string[]): void {
     const tracked = client.tracked!;
     const { wish, caching } = tracked;
-    const isCaching = command.name === "client|caching";
+    const isClientCommand = command.name.startsWith("client|");
     // It speaks of one command, or of the whole transaction that follows.
-    if (!isCaching && client.transaction === undefined && command.name !== "multi") {
+    if (!isClientCommand && client.transaction === undefined && command.name !== "multi") {
       tracked.caching = undefined;
     }
     const reads = command.flags.includes("readonly") || command.group === "scripting";
@@ -105,13 +132,41 @@ export class Tracking {
     if (late.length > 0) this.#tell(client, late);
   }
 
-  changed({ key }: { readonly key: Key }): void {
-    this.#tellReaders(key);
+  changed(event: Pick<WatchEvent, "key" | "revision" | "kind">): void {
+    const { key } = event;
+    for (const client of [...this.#readers.get(key) ?? []]) this.#changedFor(client, event);
+    const { name } = nameOfKey(key);
     for (const client of this.#clients) {
-      const prefixes = client.tracked!.wish.prefixes;
-      const { name } = nameOfKey(key);
-      if (prefixes?.some((prefix) => name.startsWith(prefix))) this.#tell(client, [key]);
+      const { tracked, principal } = client;
+      if (!tracked!.wish.prefixes?.some((prefix) => name.startsWith(prefix))) continue;
+      // A name can match in any database, but prefixes limit the keys of the store.
+      if (principal === undefined || allowsKey(principal, key)) this.#changedFor(client, event);
     }
+  }
+
+  #changedFor(
+    client: Client,
+    { key, revision, kind }: Pick<WatchEvent, "key" | "revision" | "kind">,
+  ): void {
+    const authors = this.#authors;
+    if (authors === undefined || !client.tracked!.wish.noLoop || kind === "expire") {
+      return this.#invalidate(client, key);
+    }
+    // The change can arrive before the result of the write that made it. Other connections whose
+    // commands were merged with that write have their results by the end of the same turn.
+    authors.settled(client).then(() =>
+      this.#clock.defer(() => {
+        if (!authors.isSoleAuthor(client, key, revision)) this.#invalidate(client, key);
+      })
+    );
+  }
+
+  #invalidate(client: Client, key: Key): void {
+    const { tracked } = client;
+    if (tracked === undefined) return;
+    if (tracked.wish.prefixes === undefined && !tracked.keys.delete(key)) return;
+    this.#forget(client, key);
+    this.#tell(client, [key]);
   }
 
   missed(): void {
@@ -123,20 +178,15 @@ export class Tracking {
   }
 
   #tellReaders(key: Key): void {
-    const readers = this.#readers.get(key);
-    if (readers === undefined) return;
-    this.#readers.delete(key);
-    for (const client of readers) {
-      client.tracked?.keys.delete(key);
-      this.#tell(client, [key]);
-    }
+    for (const client of [...this.#readers.get(key) ?? []]) this.#invalidate(client, key);
   }
 
   /** Undefined: of all keys. */
   #tell(client: Client, keys: readonly Key[] | undefined): void {
     const redirect = client.tracked?.wish.redirect;
-    const target = redirect === undefined ? client : this.#clientOf(redirect);
+    const target = redirect === undefined ? client : this.redirectTarget(client, redirect);
     if (target === undefined) {
+      client.tracked!.isRedirectBroken = true;
       if (client.resp === 3) {
         client.line.push(new PushReply(["tracking-redir-broken", redirect!]));
       }
@@ -145,8 +195,8 @@ export class Tracking {
     // Clients know keys by name only, whatever their database.
     const names = keys?.map((key) => nameOfKey(key).name) ?? null;
     if (target.resp === 3) target.line.push(new PushReply(["invalidate", names]));
-    else if (redirect !== undefined && target.listening.channel.has(CHANNEL)) {
-      target.line.push(new PushReply(["message", CHANNEL, names]));
+    else if (redirect !== undefined && target.listening.channel.has(INVALIDATION_CHANNEL)) {
+      target.line.push(new PushReply(["message", INVALIDATION_CHANNEL, names]));
     }
   }
 }

@@ -157,12 +157,12 @@ export function scanning<K extends Exclude<CollectionKind, "list">, T>(
       let next = "0";
       let members: Iterable<T>;
       if (isLongStructure(structure)) {
-        const after = cursor === "0" ? undefined : cursors.find(cursor)?.after;
+        const after = cursor === "0" ? undefined : cursors.find(call.client, cursor)?.after;
         const from = after === undefined ? 0 : structure.placeAfter(after);
         // One more, to see whether it is the last page.
         const found = page(structure as Long<StructureKinds[K]>, from, from + count + 1);
         if (found.length > count) {
-          next = cursors.keep({ partition: 0, after: show(found[count - 1])[0] });
+          next = cursors.keep(call.client, { partition: 0, after: show(found[count - 1])[0] });
         }
         const own = found.slice(0, count);
         members = membersOf?.(structure as Long<StructureKinds[K]>, own) ?? own;

@@ -1,0 +1,57 @@
+// Decides which channels a principal may use. Its key prefixes also limit channel names. Keyspace
+// notifications and invalidations use channels that every reader may subscribe to; those are
+// filtered by the key that each message is about.
+
+import { allowsKey, type Principal } from "../../auth/mod.ts";
+import type { Key } from "../../store/types.ts";
+import { prefixOfDatabase } from "../databases.ts";
+import { prefixOf } from "../patterns.ts";
+
+/** The channel on which RESP2 clients receive redirected invalidations. */
+export const INVALIDATION_CHANNEL = "__redis__:invalidate";
+/** The start of the names of all notification channels. */
+export const NOTIFICATION_PREFIX = "__key";
+
+const KEYSPACE_CHANNEL = /^__keyspace@(\d{1,2})__:(.*)$/s;
+
+/** Returns the store key, or the start of one, that a `__keyspace@N__:` name refers to. */
+function parseKeyspaceName(name: string): Key | undefined {
+  const match = KEYSPACE_CHANNEL.exec(name);
+  return match === null ? undefined : prefixOfDatabase(Number(match[1])) + match[2];
+}
+
+/** Reports whether the name belongs to the principal alone, so that PUBSUB may show it. */
+export function ownsName(principal: Principal | undefined, name: string): boolean {
+  if (principal === undefined || allowsKey(principal, name)) return true;
+  const key = parseKeyspaceName(name);
+  return key !== undefined && allowsKey(principal, key);
+}
+
+export function maySubscribe(
+  principal: Principal | undefined,
+  name: string,
+  isPattern: boolean,
+): boolean {
+  const start = isPattern ? prefixOf(name) : name;
+  if (ownsName(principal, start) || start === INVALIDATION_CHANNEL) return true;
+  if (!isPattern) return name.startsWith("__keyevent@");
+  const key = parseKeyspaceName(start);
+  // A pattern that could match none of the principal's keys is more likely a mistake than a wish.
+  return key === undefined
+    ? start.startsWith(NOTIFICATION_PREFIX)
+    : principal!.prefixes!.some((prefix) => prefix.startsWith(key));
+}
+
+/** @param key the store key that a notification is about; undefined for a published message */
+export function mayReceive(
+  principal: Principal | undefined,
+  channel: string,
+  key: Key | undefined,
+): boolean {
+  if (principal === undefined || allowsKey(principal, key ?? channel)) return true;
+  // A prefix such as `__keyspace@0__:app/` grants the notifications of `app/` without its keys.
+  return key !== undefined &&
+    principal.prefixes!.some((prefix) =>
+      channel.startsWith(prefix) && Boolean(KEYSPACE_CHANNEL.exec(prefix)?.[2])
+    );
+}

@@ -1,0 +1,128 @@
+// One fake node behind all three frontends, with a token file that a test can replace.
+
+import { type Principal, Scope } from "../../src/auth/mod.ts";
+import { utf8Bytes } from "../../src/base/bytes.ts";
+import { AccessControl, TokenTable } from "../../src/http/access/mod.ts";
+import { createApp } from "../../src/http/app.ts";
+import { NodeDigest } from "../../src/platform/deno/mod.ts";
+import type { Log } from "../../src/platform/ports.ts";
+import { OPEN_ACCESS } from "../../src/redis/mod.ts";
+import { LOOK } from "../../src/store/mod.ts";
+import { rawRequest } from "../http/harness.ts";
+import type { TestClient } from "../redis/client.ts";
+import { HandClock, TestDoor } from "../redis/harness.ts";
+import { SeededRandom } from "../sim/random.ts";
+
+/** Entries of a token file by name. The secret of a token is its name. */
+export type Tokens = Record<string, { roles: string[]; prefixes?: string[] }>;
+
+export const RW = ["read", "write"];
+export const OWNER: Tokens = { owner: { roles: ["read", "write", "admin"] } };
+
+const digest = new NodeDigest();
+const SILENT: Log = { log: () => {}, with: () => SILENT };
+
+export class GuardedNode implements AsyncDisposable {
+  readonly clock = new HandClock({ holdsTimers: true });
+  redis!: TestDoor;
+  #table!: TokenTable;
+  #app!: ReturnType<typeof createApp>;
+  #unguardedApp!: ReturnType<typeof createApp>;
+
+  /** The token `owner` always exists. */
+  static async open(tokens: Tokens): Promise<GuardedNode> {
+    const node = new GuardedNode();
+    const { clock } = node;
+    node.setTokens(tokens);
+    node.redis = await TestDoor.open({
+      clock,
+      access: { ...OPEN_ACCESS, isGuarded: () => true, find: (token) => node.#find(token) },
+    });
+    const shared = { clock, digest, log: SILENT };
+    const options = {
+      ...shared,
+      requestTimeoutMs: 5000,
+      bodyIdleMs: 5000,
+      random: new SeededRandom(1),
+    };
+    const policy = { tokens: () => node.#table, hosts: [], corsOrigins: [] };
+    const access = new AccessControl({ ...shared, policy, onRefused: () => {} });
+    node.#app = createApp(node.redis.node, { ...options, access });
+    node.#unguardedApp = createApp(node.redis.node, options);
+    return node;
+  }
+
+  #find(token: string): Principal | undefined {
+    return this.#table.find(`Bearer ${token}`, digest);
+  }
+
+  setTokens(given: Tokens): void {
+    const tokens = Object.entries({ ...OWNER, ...given }).map(([name, rights]) => (
+      { name, sha256: digest.sha256(utf8Bytes(name)).toHex(), ...rights }
+    ));
+    this.#table = TokenTable.parse(JSON.stringify({ tokens }));
+  }
+
+  /** Connects with RESP3. */
+  async client(token: string): Promise<TestClient> {
+    const client = await this.redis.client();
+    await client.call("HELLO", 3, "AUTH", "default", token);
+    return client;
+  }
+
+  /**
+   * Sends an HTTP request; a body that is not bytes is sent as JSON. `skipsAdmission` leaves out the
+   * checks of the request itself, as a route would that forgot to declare its keys and its role.
+   */
+  async fetch(
+    token: string,
+    method: string,
+    target: string,
+    body?: unknown,
+    { skipsAdmission = false } = {},
+  ): Promise<Response> {
+    const bytes = body === undefined || body instanceof Uint8Array
+      ? body as Uint8Array<ArrayBuffer> | undefined
+      : utf8Bytes(JSON.stringify(body));
+    const headers = {
+      authorization: `Bearer ${token}`,
+      ...(bytes && { "content-type": "application/json", "content-length": `${bytes.length}` }),
+    };
+    const request = rawRequest(method, target, { headers, body: bytes });
+    if (!skipsAdmission) return await this.#app.fetch(request);
+    const scope = new Scope(this.#find(token)!, () => this.#find(token), this.clock);
+    return await this.#unguardedApp.fetch(request, { scope });
+  }
+
+  /** Describes every record, with its revision. */
+  async dump(): Promise<string> {
+    const { node } = this.redis;
+    const query = { ...LOOK, want: "records", limit: 10_000, sizeBytesMax: 1 << 24 } as const;
+    const options = { forward: "forward", timeoutMs: 1000 } as const;
+    const pages = await Promise.all(
+      node.dataPartitions().map((one) => node.scanPage(one, query, undefined, options)),
+    );
+    return JSON.stringify(pages.map((page) => page.ok ? page.records : page));
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.redis[Symbol.asyncDispose]();
+  }
+}
+
+/** Encodes a protobuf message whose fields are small numbers and short byte strings. */
+export function protobuf(...fields: [number, number | string | Uint8Array][]): Uint8Array {
+  return Uint8Array.from(fields.flatMap(([number, value]) => {
+    if (typeof value === "number") return [number << 3, value];
+    const bytes = typeof value === "string" ? utf8Bytes(value) : value;
+    return [number << 3 | 2, bytes.length, ...bytes];
+  }));
+}
+
+/** Request bodies of KV Connect for the key `k`. */
+export const DENO_KV = {
+  read: protobuf([1, protobuf([1, "a"], [2, "z"], [3, 10])]),
+  watch: protobuf([1, protobuf([1, "k"])]),
+  set: (value: string) =>
+    protobuf([2, protobuf([1, "k"], [2, protobuf([1, value], [2, 3])], [3, 1])]),
+};

@@ -29,8 +29,8 @@ export function allowsKey({ prefixes }: Pick<Principal, "prefixes">, key: Key): 
 }
 
 /**
- * Reports whether one prefix of the principal includes all of [start, end). Both bounds must lie
- * within that prefix even if the range is empty or inverted. An undefined `end` means no bound.
+ * Reports whether the principal's prefixes include all of [start, end). If the range is empty or
+ * inverted, both bounds must lie within one prefix. An undefined `end` means no bound.
  */
 export function allowsRange(
   { prefixes }: Pick<Principal, "prefixes">,
@@ -41,7 +41,10 @@ export function allowsRange(
     const limit = prefixEnd(prefix);
     const isInside = (bound: Key) => bound >= prefix && (limit === undefined || bound <= limit);
     return isInside(start) && (end === undefined ? limit === undefined : isInside(end));
-  });
+  }) ||
+    allowedParts({ prefixes }, { start, end }).some((part) =>
+      part.start === start && part.end === end
+    );
 }
 
 /** A half-open range of keys. An undefined `end` means no bound. */
@@ -51,7 +54,10 @@ interface Range {
 }
 
 /** Returns the parts of `range` that the principal may use, in order; no two of them are adjacent. */
-export function allowedParts(principal: Principal | undefined, range: Range): Range[] {
+export function allowedParts(
+  principal: Pick<Principal, "prefixes"> | undefined,
+  range: Range,
+): Range[] {
   const parts: Range[] = [];
   for (const prefix of principal?.prefixes?.toSorted() ?? [""]) {
     const limit = prefixEnd(prefix);

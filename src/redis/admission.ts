@@ -53,7 +53,7 @@ export function isProven(client: Client, server: Server): boolean {
 
 /**
  * Drops what the client began with rights that `next` lacks. Returns whether there were such rights.
- * A subscriber or a cache cannot tell silence from calm, so its connection is closed, as in Redis.
+ * A subscriber or a cache would not notice that messages stop, so its connection is closed.
  */
 function dropWhatExceeds(client: Client, server: Server, next: Principal | undefined): boolean {
   if (client.principal === undefined || covers(next, client.principal)) return false;

@@ -7,6 +7,7 @@ import { createApp } from "../../src/http/app.ts";
 import { NodeDigest } from "../../src/platform/deno/mod.ts";
 import type { Log } from "../../src/platform/ports.ts";
 import { OPEN_ACCESS } from "../../src/redis/mod.ts";
+import { CONTENT_TYPES } from "../../src/redis/structures/structure.ts";
 import { LOOK } from "../../src/store/mod.ts";
 import { rawRequest } from "../http/harness.ts";
 import type { TestClient } from "../redis/client.ts";
@@ -25,6 +26,7 @@ const SILENT: Log = { log: () => {}, with: () => SILENT };
 export class GuardedNode implements AsyncDisposable {
   readonly clock = new HandClock({ holdsTimers: true });
   redis!: TestDoor;
+  readonly #clients: TestClient[] = [];
   #table!: TokenTable;
   #app!: ReturnType<typeof createApp>;
   #unguardedApp!: ReturnType<typeof createApp>;
@@ -38,6 +40,8 @@ export class GuardedNode implements AsyncDisposable {
       clock,
       access: { ...OPEN_ACCESS, isGuarded: () => true, find: (token) => node.#find(token) },
     });
+    // The other members of the fake cluster never report, and the clock stands still.
+    node.redis.door.directory.refresh = () => Promise.resolve();
     const shared = { clock, digest, log: SILENT };
     const options = {
       ...shared,
@@ -66,6 +70,7 @@ export class GuardedNode implements AsyncDisposable {
   /** Connects with RESP3. */
   async client(token: string): Promise<TestClient> {
     const client = await this.redis.client();
+    this.#clients.push(client);
     await client.call("HELLO", 3, "AUTH", "default", token);
     return client;
   }
@@ -87,11 +92,22 @@ export class GuardedNode implements AsyncDisposable {
     const headers = {
       authorization: `Bearer ${token}`,
       ...(bytes && { "content-type": "application/json", "content-length": `${bytes.length}` }),
+      ...(target.endsWith("/items") &&
+        { "if-none-match": "*", "content-type": CONTENT_TYPES.list }),
     };
     const request = rawRequest(method, target, { headers, body: bytes });
     if (!skipsAdmission) return await this.#app.fetch(request);
     const scope = new Scope(this.#find(token)!, () => this.#find(token), this.clock);
     return await this.#unguardedApp.fetch(request, { scope });
+  }
+
+  /** Resolves once a Redis client waits in a blocking command. */
+  async blocked(): Promise<void> {
+    const isBlocked = () => this.redis.door.clients().some(({ endWait }) => endWait !== undefined);
+    for (let turns = 0; !isBlocked(); turns++) {
+      if (turns > 10_000) throw new Error("no client has blocked");
+      await new Promise<void>((resolve) => this.clock.defer(resolve));
+    }
   }
 
   /** Describes every record, with its revision. */
@@ -106,6 +122,7 @@ export class GuardedNode implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    for (const client of this.#clients) client.close();
     await this.redis[Symbol.asyncDispose]();
   }
 }

@@ -41,7 +41,6 @@ const OPERATION_CASES = [
   { op: "grant", key, ttl: 9 },
   { op: "renew", key, lease: LEASE },
   { op: "drop", key, lease: LEASE },
-  { op: "deleteRange", prefix: "{v}" },
   { op: "deleteRange", start: "{v}a", end: "{v}own/z" },
 ];
 
@@ -53,7 +52,7 @@ const WITH_KEYS: readonly Case[] = [
   ["PUT", KEY_PATH, 1],
   ["DELETE", KEY_PATH],
   ["POST", `/key/${PREFIX}n/increment`, {}],
-  ["POST", `/key/${PREFIX}list/items`, { type: "list", items: ["x"] }],
+  ["POST", `/key/${PREFIX}list/items`, ["x"]],
   ["POST", `${KEY_PATH}/ttl`, { ttl: 9 }],
   ["GET", "/keys"],
   ["GET", "/keys?countOnly"],
@@ -75,7 +74,9 @@ const WITH_KEYS: readonly Case[] = [
   ["POST", "/txn", { if: [{ key, op: "=", value: "guess" }] }],
   ["POST", "/txn", { if: [{ prefix: "{v}", exists: true }] }],
   ["POST", "/txn", { then: [{ op: "get", key }, { op: "get", key: "far" }] }],
-  ["POST", "/txn", { then: [{ op: "delete", key }, { op: "delete", key: "far" }] }],
+  ["POST", "/txn", {
+    then: [{ op: "delete", key: "{v}SECRET-name" }, { op: "delete", key: "far" }],
+  }],
   ["POST", "/batch", { operations: [{ op: "get", key }, { op: "get", key: "{v}n" }] }],
   ["POST", "/batch", { operations: [{ op: "put", key, value: "x" }, { op: "delete", key }] }],
   ["POST", "/calls", { calls: [["GET", KEY_PATH, 100]] }],

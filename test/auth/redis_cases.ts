@@ -27,7 +27,9 @@ const WITHOUT_DATA = `
   cluster slots; cluster shards; cluster nodes; cluster info; cluster myid; cluster keyslot x;
   readonly; readwrite; asking; multi; exec; discard; unwatch; function list; function flush;
   script load return; script exists x; script flush; script kill; script debug no; unsubscribe;
-  punsubscribe; sunsubscribe`;
+  punsubscribe; sunsubscribe; sentinel get-master-addr-by-name x; sentinel masters;
+  sentinel master x; sentinel sentinels x; sentinel replicas x; sentinel slaves x;
+  sentinel ckquorum x; sentinel myid`;
 
 /** Commands that concern keys, channels or connections without naming them as keys. */
 const WITHOUT_KEYS = `
@@ -50,7 +52,7 @@ const WITH_KEYS = `
   persist v/str; del v/str; unlink v/str; exists v/str; touch v/str; type v/str; watch v/str;
   rename v/str own/x; renamenx v/str own/x; copy v/str own/x; copy v/str own/x db 3;
   memory usage v/str; object encoding v/str; object refcount v/str; object idletime v/str;
-  object freq v/str;
+  object freq v/str; bitfield v/str set u8 0 1; bitfield_ro v/str get u8 0;
 
   hset v/hash f x; hmset v/hash f x; hsetnx v/hash g x; hget v/hash f; hmget v/hash f;
   hgetall v/hash; hkeys v/hash; hvals v/hash; hlen v/hash; hexists v/hash f; hstrlen v/hash f;

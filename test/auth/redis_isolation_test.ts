@@ -37,6 +37,7 @@ async function openWorld({ isEmpty = false } = {}) {
     victim.send("psubscribe v/SECRET*\r\n");
     await victim.call("client", "setname", "SECRET");
     victim.call("blpop", "v/never", 0);
+    await node.blocked();
   }
   victim.pushes.length = 0;
 
@@ -47,7 +48,10 @@ async function openWorld({ isEmpty = false } = {}) {
     const args = request.replace("$VICTIM", id).replace("$SHA", String(sha))
       .replace("$SLOT", String(slotOf("{str}"))).split(" ");
     // SUBSCRIBE and its kin have no reply of their own, so a marker ends the replies.
-    const requests = [...CONTEXTS[context](args), ["discard"], ["echo", "END"]];
+    const requests = [...CONTEXTS[context](args), ...request === "multi" ? [["discard"]] : [], [
+      "echo",
+      "END",
+    ]];
     client.send(
       requests.map((words) => `${words.map((word) => `"${word}"`).join(" ")}\r\n`).join(""),
     );
@@ -62,9 +66,13 @@ async function openWorld({ isEmpty = false } = {}) {
       await client.call("ping");
       victim.pushes.length = 0;
     }
-    client.close();
+    client.send("quit\r\n");
     await client.closed;
-    return Deno.inspect([received, client.pushes], { depth: 20, iterableLimit: 1000 });
+    return JSON.stringify(
+      [received, client.pushes],
+      (_, value) =>
+        value instanceof Error ? value.message : value instanceof Map ? [...value] : value,
+    );
   };
   /** Describes the records and the owner's other connection. */
   const state = async () => {

@@ -167,3 +167,62 @@ Deno.test("who listens to a key, or for what happens to keys, is told of it", as
   client.send("UNSUBSCRIBE\r\nPUNSUBSCRIBE\r\n");
   await until("it has stopped", 2000, () => client.pushes.length >= 3);
 });
+
+Deno.test("CLIENT TRACKING OFF ends tracking in every mode", async () => {
+  await using test = await TestDoor.open();
+  const other = await test.client();
+  for (const mode of [["BCAST"], ["BCAST", "PREFIX", "k"], ["OPTIN"], ["OPTOUT"], ["NOLOOP"]]) {
+    const client = await caching(test, ...mode);
+    await client.call("GET", "k");
+    assertEquals(await client.call("CLIENT", "TRACKING", "OFF"), "OK");
+    assertEquals(await client.call("CLIENT", "GETREDIR"), -1);
+    await other.call("SET", "k", 1);
+    await told(client, []);
+  }
+});
+
+Deno.test("NOLOOP omits a client's own writes, and only those", async () => {
+  for (const mode of [["NOLOOP"], ["BCAST", "NOLOOP"]]) {
+    await using test = await TestDoor.open();
+    const [client, other] = [await caching(test, ...mode), await test.client()];
+    await client.call("MGET", "text", "hash", "script", "last");
+    await client.call("SET", "text", 1);
+    await client.pipeline([["GET", "text"], ["INCR", "text"], ["HSET", "hash", "f", 1]]);
+    await client.call("EVAL", "redis.call('set', 'script', 1)", 0);
+    await client.call("DEL", "text");
+    await other.call("SET", "last", 1);
+    await told(client, [["invalidate", ["last"]]]);
+    await client.call("HGETALL", "hash");
+    await other.call("HSET", "hash", "f", 2);
+    await told(client, [["invalidate", ["hash"]]]);
+    // Commands of two connections that arrive together are committed as one change.
+    await client.call("HGETALL", "hash");
+    await Promise.all([client.call("HSET", "hash", "f", 3), other.call("HSET", "hash", "f", 4)]);
+    await told(client, [["invalidate", ["hash"]]]);
+  }
+});
+
+Deno.test("CLIENT TRACKINGINFO reports prefixes, CACHING and a broken redirect as Redis does", async () => {
+  await using test = await TestDoor.open();
+  const info = async (client: TestClient) =>
+    Object.fromEntries(await client.call("CLIENT", "TRACKINGINFO") as Map<string, Received>);
+  assertEquals((await info(await caching(test, "BCAST"))).prefixes, [""]);
+  const sorted = await caching(test, "BCAST", "PREFIX", "b", "PREFIX", "a");
+  assertEquals((await info(sorted)).prefixes, ["a", "b"]);
+  for (const [mode, answer] of [["optin", "yes"], ["optout", "no"]]) {
+    const client = await caching(test, mode);
+    await client.call("CLIENT", "CACHING", answer);
+    assertEquals((await info(client)).flags, ["on", mode, `caching-${answer}`]);
+    await client.call("GET", "x");
+    assertEquals((await info(client)).flags, ["on", mode]);
+  }
+  const [target, other] = [await test.client(), await test.client()];
+  const id = await target.call("CLIENT", "ID") as number;
+  const client = await caching(test, "REDIRECT", id);
+  await client.call("GET", "k");
+  await other.call("CLIENT", "KILL", "ID", id);
+  await target.closed;
+  await other.call("SET", "k", 1);
+  await told(client, [["tracking-redir-broken", id]]);
+  assertEquals((await info(client)).flags, ["on", "broken_redirect"]);
+});

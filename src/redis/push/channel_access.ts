@@ -36,7 +36,7 @@ export function maySubscribe(
   if (ownsName(principal, start) || start === INVALIDATION_CHANNEL) return true;
   if (!isPattern) return name.startsWith("__keyevent@");
   const key = parseKeyspaceName(start);
-  // A pattern that could match none of the principal's keys is more likely a mistake than a wish.
+  // A pattern that could match none of the principal's keys is rejected, not left silent.
   return key === undefined
     ? start.startsWith(NOTIFICATION_PREFIX)
     : principal!.prefixes!.some((prefix) => prefix.startsWith(key));

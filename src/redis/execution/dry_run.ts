@@ -264,8 +264,10 @@ export class DryRun implements Structures {
   ): Reply {
     if ("answer" in command) {
       const { after } = command;
+      // A command that is rejected, such as PUBLISH to a forbidden channel, has no later effect.
+      const reply = command.answer(call);
       if (after !== undefined) this.afterwards(() => after(call));
-      return command.answer(call);
+      return reply;
     }
     if ("work" in command) {
       const reply = this.run(command.work(call));

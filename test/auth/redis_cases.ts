@@ -1,16 +1,16 @@
 // One valid request for every Redis command, on the keys that `SEED` creates. The isolation tests send
 // each with tokens that must not get at those keys. A command without a case fails those tests.
 
-/** Everything that a request does not name itself contains the word SECRET. */
+/** Everything that a request does not name itself contains the word SECRET, or the digits 424. */
 export const SEED = [
   "set v/str SECRET",
-  "set v/num 7",
+  "set v/num 424500",
   "set v/{str}SECRET-name 1",
   "set redis-select-3/SECRET-name 1",
-  "hset v/hash f SECRET n 1 SECRET x",
+  "hset v/hash f SECRET n 424500 SECRET x",
   "rpush v/list SECRET-1 SECRET-2 m",
   "sadd v/set SECRET-1 SECRET-2 SECRET-3",
-  "zadd v/zset 1 SECRET-1 2 SECRET-2 3 SECRET-3",
+  "zadd v/zset 1 SECRET-1 2 SECRET-2 3 SECRET-3 424500 m",
   "xadd v/stream 1-1 f SECRET",
   "xadd v/stream 2-1 f SECRET",
   "xgroup create v/stream g 0",
@@ -71,7 +71,8 @@ const WITH_KEYS = `
   sinterstore own/x v/set; sunionstore own/x v/set; sdiffstore own/x v/set; sintercard 1 v/set;
   sscan v/set 0;
 
-  zadd v/zset 1 x; zincrby v/zset 1 x; zrem v/zset x; zcard v/zset; zscore v/zset x;
+  zadd v/zset 1 x; zadd v/zset ch incr 1 m; zincrby v/zset 1 m;
+  zrem v/zset x; zcard v/zset; zscore v/zset x;
   zmscore v/zset x; zrank v/zset x; zrevrank v/zset x; zpopmin v/zset; zpopmax v/zset;
   zmpop 1 v/zset min; bzpopmin v/zset 0.01; bzpopmax v/zset 0.01; bzmpop 0.01 1 v/zset min;
   zrandmember v/zset; zscan v/zset 0; zrange v/zset 0 -1; zrevrange v/zset 0 -1;

@@ -158,7 +158,7 @@ Deno.test("a token without the role read is shown no data", async () => {
     if (toAdmin.includes("SECRET") && request !== "client list") faults.push(`admin: ${request}`);
     for (const context of Object.keys(CONTEXTS)) {
       const seen = await world.send("writer", request, context);
-      if (/SECRET|keys=/.test(seen)) faults.push(`${context}: ${request}: ${seen}`);
+      if (/SECRET|424\d{3}\b(?!-)|keys=/.test(seen)) faults.push(`${context}: ${request}: ${seen}`);
     }
   }
   assertEquals(faults, []);

@@ -24,6 +24,7 @@ function decrement(key: Key, amount: bigint): Work {
 }
 
 const BASE = {
+  reveals: () => true,
   group: "string",
   flags: ["write", "denyoom", "fast"],
   since: "1.0.0",

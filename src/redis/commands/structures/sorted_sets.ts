@@ -195,11 +195,21 @@ const WRITES = ["write", "denyoom", "fast"] as const;
 export const SORTED_SET_COMMANDS: readonly Command[] = family(
   { group: "sorted-set", keys: ONE_KEY, since: "1.2.0" },
   [
-    { name: "zadd", arity: -4, flags: WRITES, summary: "Sets the scores of members.", edit: add },
+    {
+      name: "zadd",
+      arity: -4,
+      flags: WRITES,
+      // With INCR it returns the new score.
+      reveals: (words) =>
+        /^incr$/i.test(words.slice(2).find((word) => !/^(?:nx|xx|gt|lt|ch)$/i.test(word)) ?? ""),
+      summary: "Sets the scores of members.",
+      edit: add,
+    },
     {
       name: "zincrby",
       arity: 4,
       flags: WRITES,
+      reveals: () => true,
       summary: "Adds to a member's score.",
       edit: increment,
     },

@@ -103,6 +103,14 @@ export function admit(
   return principal;
 }
 
+/** Counts a malformed request against the client's rate. Throws CommandError if that is used up. */
+export function countMalformed(client: Client, access: Access): void {
+  if (!isProven(client, access) || client.principal === undefined) return;
+  const refusal = access.begin(client.principal);
+  if (refusal !== undefined) throw new CommandError(`TRYAGAIN ${refusal}`);
+  access.end(client.principal);
+}
+
 /** Throws CommandError if the principal's roles or keys don't allow the command. */
 export function checkRights(
   principal: Principal,

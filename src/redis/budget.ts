@@ -16,18 +16,24 @@ export const Cost = {
   copiedByte: 0.5,
   /** Decompressing one byte, or inspecting it in JavaScript. */
   scannedByte: 2,
-  /** One step of a tight loop: a comparison of a glob pattern, or a cell of the LCS table. */
+  /** One cell of the table that LCS fills. */
+  cell: 3,
+  /** One step of a tight loop. */
   step: 4,
+  /** Comparing one character with a glob pattern. */
+  comparison: 6,
   /** Parsing or writing one byte of a structure's JSON document. */
   documentByte: 8,
   /** Passing over one member that is already in memory, or one element of a reply. */
   element: 25,
+  /** Building, measuring and collecting one nested list or pair of a reply. */
+  nestedReply: 100,
   /** Reading one member of a long structure. */
   readMember: 100,
   /** Adding one member to a hash table, or looking it up there. */
-  hashedMember: 120,
+  hashedMember: 180,
   /** Searching a long structure for one member. */
-  search: 500,
+  search: 700,
   /** One insertion into a long structure, or one removal from it. */
   edit: 700,
   /** Encoding one member of a document and converting it to an item of a long structure. */
@@ -35,6 +41,11 @@ export const Cost = {
   /** Reading or writing one key. */
   key: 1000,
 } as const;
+
+/** Returns the units of work of adding a string to a hash table. */
+export function hashCost(text: string): number {
+  return Cost.hashedMember + text.length * Cost.scannedByte;
+}
 
 export const REPLY_TOO_LARGE = new ErrorReply(
   `ERR the reply would exceed the limit of ${REDIS_REPLY_SIZE_BYTES_MAX} bytes; ask for less at a time`,
@@ -99,13 +110,17 @@ export function spendBytes(count: number, unitsPerByte: number = Cost.copiedByte
   spend(count * unitsPerByte);
 }
 
+function spendOnLists(count: number): void {
+  spend(count * Cost.nestedReply);
+}
+
 /**
  * Returns the encoded size of a reply, which may refer to one string many times. Throws
  * {@linkcode OverBudget} if it is too large, so that nothing is committed for a reply that cannot
  * be sent.
  */
 export function checkReplySize(reply: Reply): number {
-  const sizeBytes = measureReply(reply, 2, REDIS_REPLY_SIZE_BYTES_MAX);
+  const sizeBytes = measureReply(reply, 2, REDIS_REPLY_SIZE_BYTES_MAX, spendOnLists);
   if (sizeBytes > REDIS_REPLY_SIZE_BYTES_MAX) throw new OverBudget(REPLY_TOO_LARGE);
   return sizeBytes;
 }
@@ -126,10 +141,12 @@ export class CommittedReplies {
   }
 
   add(reply: Reply): void {
-    const sizeBytes = measureReply(reply, 2, this.#roomBytes + SHORT_REPLY_SIZE_BYTES);
-    const extraBytes = Math.max(0, sizeBytes - SHORT_REPLY_SIZE_BYTES);
-    const fits = extraBytes <= this.#roomBytes;
-    if (fits) this.#roomBytes -= extraBytes;
-    this.replies.push(fits ? reply : REPLY_TOO_LARGE);
+    this.replies.push(replyWithinBudget(() => {
+      const sizeBytesMax = this.#roomBytes + SHORT_REPLY_SIZE_BYTES;
+      const sizeBytes = measureReply(reply, 2, sizeBytesMax, spendOnLists);
+      // After a reply that does not fit only short ones do, so that little is measured in vain.
+      this.#roomBytes = Math.max(0, Math.min(this.#roomBytes, sizeBytesMax - sizeBytes));
+      return sizeBytes > sizeBytesMax ? REPLY_TOO_LARGE : reply;
+    }));
   }
 }

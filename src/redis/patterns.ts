@@ -1,25 +1,37 @@
-// Patterns of keys and channels: `*`, `?`, `[ab]`, `[^a]`, `[a-c]`, and `\` before a character that stands for itself.
-// Takes time in proportion to pattern times text, however many stars there are.
+// Glob patterns for keys, members and channels: `*`, `?`, `[ab]`, `[^a]`, `[a-c]`, and `\` before a
+// literal character. Matching backtracks only to the last star, so it takes at most the pattern's
+// length times the text's. It charges that work to the open budget.
 
-/** What stands for one character. */
-type Token = (code: number) => boolean;
-type Part = Token | "*";
+import { REDIS_PATTERN_SIZE_BYTES_MAX } from "../base/limits.ts";
+import { Cost, spend } from "./budget.ts";
+import { CommandError } from "./commands/command.ts";
 
 export type Matcher = (text: string) => boolean;
 
-const ANY: Token = () => true;
+/** A token is a byte, `STAR`, `ANY`, or `FIRST_CLASS` plus the offset of a class's bitmap. */
+const STAR = -1;
+const ANY = -2;
+const FIRST_CLASS = 0x10000;
+/** The 32-bit words of a bitmap with one bit per byte value. */
+const CLASS_WORDS = 8;
+/** The number of steps that are charged together. */
+const STEPS_PER_CHARGE = 4096;
 
-function literal(character: string): Token {
-  const wanted = character.charCodeAt(0);
-  return (code) => code === wanted;
+interface Compiled {
+  readonly tokens: number[];
+  readonly bitmaps: number[];
 }
 
-/** The class that begins after `[` at `start`; one without an end reaches to the pattern's. */
-function classAt(pattern: string, start: number): { token: Token; end: number } {
+/**
+ * Appends the bitmap of the class that begins after `[` at `start`, and returns the index of its
+ * `]`. An unterminated class extends to the end of the pattern.
+ */
+function compileClass(pattern: string, start: number, bitmaps: number[]): number {
+  const offset = bitmaps.length;
+  for (let i = 0; i < CLASS_WORDS; i++) bitmaps.push(0);
   let at = start;
   const isNegated = pattern[at] === "^";
   if (isNegated) at++;
-  const ranges: [number, number][] = [];
   for (; at < pattern.length && pattern[at] !== "]"; at++) {
     if (pattern[at] === "\\" && at + 1 < pattern.length) at++;
     const first = pattern.charCodeAt(at);
@@ -28,67 +40,107 @@ function classAt(pattern: string, start: number): { token: Token; end: number } 
       last = pattern.charCodeAt(at + 2);
       at += 2;
     }
-    ranges.push(first <= last ? [first, last] : [last, first]);
+    const [low, high] = [Math.min(first, last), Math.min(255, Math.max(first, last))];
+    for (let word = low >> 5; word <= high >> 5; word++) {
+      const fromLow = -1 << Math.max(0, low - 32 * word);
+      const toHigh = -1 >>> Math.max(0, 32 * word + 31 - high);
+      bitmaps[offset + word] |= fromLow & toHigh;
+    }
   }
-  const token = (code: number) =>
-    ranges.some(([first, last]) => code >= first && code <= last) !== isNegated;
-  return { token, end: at };
+  if (isNegated) { for (let i = offset; i < bitmaps.length; i++) bitmaps[i] = ~bitmaps[i]; }
+  return at;
 }
 
-function partsOf(pattern: string): Part[] {
-  const parts: Part[] = [];
+function compile(pattern: string): Compiled {
+  if (pattern.length > REDIS_PATTERN_SIZE_BYTES_MAX) {
+    throw new CommandError(
+      `ERR the pattern exceeds the limit of ${REDIS_PATTERN_SIZE_BYTES_MAX} bytes`,
+    );
+  }
+  const tokens: number[] = [];
+  const bitmaps: number[] = [];
   for (let at = 0; at < pattern.length; at++) {
     const sign = pattern[at];
     if (sign === "*") {
-      if (parts.at(-1) !== "*") parts.push("*");
-    } else if (sign === "?") parts.push(ANY);
+      if (tokens.at(-1) !== STAR) tokens.push(STAR);
+    } else if (sign === "?") tokens.push(ANY);
     else if (sign === "[") {
-      const { token, end } = classAt(pattern, at + 1);
-      parts.push(token);
-      at = end;
+      tokens.push(FIRST_CLASS + bitmaps.length);
+      at = compileClass(pattern, at + 1, bitmaps);
     } else {
       if (sign === "\\" && at + 1 < pattern.length) at++;
-      parts.push(literal(pattern[at]));
+      tokens.push(pattern.charCodeAt(at));
     }
   }
-  return parts;
+  return { tokens, bitmaps };
 }
 
-/** Whether a text matches `pattern`, as a function. */
+function accepts(token: number, bitmaps: readonly number[], code: number): boolean {
+  if (token < FIRST_CLASS) return token === code || token === ANY;
+  return (bitmaps[token - FIRST_CLASS + (code >> 5)] >>> (code & 31) & 1) === 1;
+}
+
+/** Calls `charge` with the steps taken. Gives up, without a match, after `stepsMax` steps. */
+function matches(
+  { tokens, bitmaps }: Compiled,
+  text: string,
+  stepsMax: number,
+  charge: (units: number) => void,
+): boolean {
+  let next = 0;
+  let at = 0;
+  /** The token after the last star, and where that star's text ends so far. */
+  let afterStar = -1;
+  let starEnd = 0;
+  let steps = 0;
+  while (at < text.length) {
+    if (++steps > stepsMax) return false;
+    if (steps % STEPS_PER_CHARGE === 0) charge(STEPS_PER_CHARGE * Cost.comparison);
+    if (next < tokens.length && tokens[next] === STAR) {
+      afterStar = ++next;
+      starEnd = at;
+      if (next === tokens.length) at = text.length;
+    } else if (next < tokens.length && accepts(tokens[next], bitmaps, text.charCodeAt(at))) {
+      next++;
+      at++;
+    } else if (afterStar < 0) break;
+    else {
+      // The last star takes one more character. Earlier stars need not be tried again.
+      next = afterStar;
+      at = ++starEnd;
+    }
+  }
+  charge(Cost.element + steps % STEPS_PER_CHARGE * Cost.comparison);
+  if (next < tokens.length && tokens[next] === STAR) next++;
+  return at === text.length && next === tokens.length;
+}
+
+/** Compiles a pattern. Throws CommandError if it is too long. */
 export function matcherOf(pattern: string): Matcher {
   if (pattern === "*") return () => true;
   if (!/[*?[\\]/.test(pattern)) return (text) => text === pattern;
-  const parts = partsOf(pattern);
-  return (text) => {
-    let part = 0;
-    /** After the last star that was met, and where its text ends so far. */
-    let afterStar = -1;
-    let starEnd = 0;
-    let at = 0;
-    while (at < text.length) {
-      const token = parts[part];
-      if (token === "*") {
-        afterStar = ++part;
-        starEnd = at;
-      } else if (token !== undefined && token(text.charCodeAt(at))) {
-        part++;
-        at++;
-      } else if (afterStar < 0) return false;
-      else {
-        // The last star takes one character more; those before it need not be tried again.
-        part = afterStar;
-        at = ++starEnd;
-      }
-    }
-    while (parts[part] === "*") part++;
-    return part === parts.length;
-  };
+  spend(Cost.key + pattern.length * Cost.element);
+  const compiled = compile(pattern);
+  return (text) => matches(compiled, text, Infinity, spend);
+}
+
+/** Matches within `units` of work. A text that would take more does not match. */
+export type BoundedMatcher = (text: string, units: number) => boolean;
+
+/** Compiles a pattern that is matched outside any request's budget. Throws as `matcherOf`. */
+export function compileBoundedMatcher(pattern: string): BoundedMatcher {
+  const compiled = compile(pattern);
+  return (text, units) => matches(compiled, text, units / Cost.comparison, () => {});
 }
 
 /** What every text that matches begins with. */
 export function prefixOf(pattern: string): string {
-  let prefix = "";
-  for (let at = 0; at < pattern.length && !"*?[".includes(pattern[at]); at++) {
+  const end = pattern.search(/[*?[\\]/);
+  if (end < 0) return pattern;
+  let prefix = pattern.slice(0, end);
+  // A longer pattern is rejected when it is compiled.
+  const length = Math.min(pattern.length, REDIS_PATTERN_SIZE_BYTES_MAX);
+  for (let at = end; at < length && !"*?[".includes(pattern[at]); at++) {
     if (pattern[at] === "\\" && at + 1 < pattern.length) at++;
     prefix += pattern[at];
   }

@@ -1,6 +1,8 @@
 // The limits on the reply and on the work of one request.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { DenoClock } from "../../src/platform/deno/mod.ts";
+import { OPEN_ACCESS } from "../../src/redis/mod.ts";
 import { ServerError } from "../../src/redis/protocol/reply_parser.ts";
 import { TestDoor } from "./harness.ts";
 
@@ -22,8 +24,8 @@ Deno.test("a reply that repeats one large member is rejected with the reply limi
   for (
     const request of [
       ["SRANDMEMBER", "set", -900_000],
-      ["ZRANDMEMBER", "zset", -900_000, "WITHSCORES"],
-      ["HRANDFIELD", "hash", -900_000, "WITHVALUES"],
+      ["ZRANDMEMBER", "zset", -9000, "WITHSCORES"],
+      ["HRANDFIELD", "hash", -9000, "WITHVALUES"],
       ["HMGET", "hash", ...repeat(200, "field")],
       ["MGET", ...repeat(200, "string")],
       ["SORT_RO", "list", "BY", "nosort", "GET", "*"],
@@ -60,4 +62,152 @@ Deno.test("a request over budget does not fail its neighbours in a pipeline", as
   ]);
   assert(sample instanceof ServerError && sample.message.includes(REPLY_LIMIT));
   assertEquals([added, pushed], [1, 1]);
+});
+
+const WORK_LIMIT = "CPU limit of 60000000 work units";
+
+function numbered(count: number, prefix: string, from = 0): string[] {
+  return Array.from({ length: count }, (_, i) => `${prefix}${from + i}`);
+}
+
+Deno.test("work that one request multiplies is rejected with the CPU limit", async () => {
+  await using test = await TestDoor.open();
+  const client = await test.client();
+  await client.call("SADD", "set", ...numbered(2000, ""));
+  await client.call("SADD", "large", "a".repeat(500_000));
+  const sets = repeat(5000, "set");
+  for (
+    const request of [
+      ["SUNION", ...sets],
+      ["SINTERSTORE", "out", ...sets],
+      ["ZUNIONSTORE", "out", sets.length, ...sets],
+      ["SORT", "set", ...repeat(5000, "GET", "#"), "STORE", "out"],
+      ["SSCAN", "large", 0, "MATCH", `*${"a".repeat(2000)}b*`],
+      ["ZADD", "out", ...numbered(60_000, "").flatMap((i) => [`-${i}`, i])],
+      ["COMMAND", "INFO", ...repeat(100_000, "get")],
+    ]
+  ) {
+    await assertRejects(() => client.call(...request), ServerError, WORK_LIMIT, `${request[0]}`);
+  }
+  assertEquals(await client.call("EXISTS", "out"), 0);
+});
+
+Deno.test("a committed transaction reports its writes when its reads exceed the budget", async () => {
+  await using test = await TestDoor.open();
+  const client = await test.client();
+  await client.call("SET", "text", "ab".repeat(2000));
+  const replies = await client.pipeline([
+    ["MULTI"],
+    ...repeat(3, ["LCS", "text", "text", "LEN"]),
+    ["SET", "written", "yes"],
+    ["EXEC"],
+  ]);
+  const [first, second, , set] = replies.at(-1) as unknown[];
+  assertEquals([first, set], [4000, "OK"]);
+  assert(second instanceof ServerError && second.message.includes(WORK_LIMIT));
+  assertEquals(await client.call("GET", "written"), "yes");
+});
+
+Deno.test("requests with too many or too long parts name their limit", async () => {
+  await using test = await TestDoor.open();
+  const client = await test.client();
+  const cases: [string, (string | number)[]][] = [
+    ["131072 arguments", ["MGET", ...repeat(140_000, "k")]],
+    ["4194304 bytes of keys", ["GET", "k".repeat(5_000_000)]],
+    ["20000 keys", ["WATCH", ...numbered(20_001, "k")]],
+    ["1000 keys", ["BLPOP", ...numbered(1001, "k"), 1]],
+    ["262144 bytes", ["KEYS", "?".repeat(300_000)]],
+    ["1000 prefixes", [
+      "CLIENT",
+      "TRACKING",
+      "ON",
+      "BCAST",
+      ...numbered(1001, "p").flatMap((p) => ["PREFIX", `${p}:`]),
+    ]],
+    ["not a valid float", ["ZADD", "z", `${"1".repeat(1_000_000)}x`, "member"]],
+  ];
+  for (const [limit, request] of cases) {
+    const [reply] = await client.pipeline([request]);
+    assert(reply instanceof ServerError && reply.message.includes(limit), `${limit}: ${reply}`);
+  }
+});
+
+Deno.test("XREADGROUP delivers a long backlog in bounded parts and loses nothing", async () => {
+  await using test = await TestDoor.open();
+  const client = await test.client();
+  const ids = numbered(6000, "1-", 1);
+  await client.pipeline(ids.map((id) => ["XADD", "stream", id, "f", "v"]));
+  await client.call("XGROUP", "CREATE", "stream", "group", 0);
+  const read = async () => {
+    const request = [
+      "XREADGROUP",
+      "GROUP",
+      "group",
+      "c",
+      "COUNT",
+      90_000,
+      "STREAMS",
+      "stream",
+      ">",
+    ];
+    const [[, entries]] = await client.call(...request) as [string, [string][]][];
+    return entries.map(([id]) => id);
+  };
+  assertEquals([await read(), await read()], [ids.slice(0, 5000), ids.slice(5000)]);
+  assertEquals((await client.call("XPENDING", "stream", "group") as unknown[])[0], 6000);
+});
+
+/** A clock by which every step is long, and that counts the turns that work yields. */
+class SlowClock extends DenoClock {
+  nowMs = 0;
+  turns = 0;
+
+  override monotonicMs(): number {
+    return this.nowMs += 1;
+  }
+
+  override defer(callback: () => void) {
+    this.turns++;
+    return super.defer(callback);
+  }
+}
+
+Deno.test("KEYS and SCAN yield to the event loop while they match keys", async () => {
+  const clock = new SlowClock();
+  await using test = await TestDoor.open({ clock, requestTimeoutMs: 100_000 });
+  const client = await test.client();
+  await client.call("MSET", ...numbered(400, "k").flatMap((key) => [key, "v"]));
+  for (const request of [["KEYS", "k*"], ["SCAN", 0, "COUNT", 1000]]) {
+    clock.turns = 0;
+    await client.call(...request);
+    assert(clock.turns >= 50, `${request[0]} yielded ${clock.turns} times`);
+  }
+});
+
+Deno.test("a slow pattern does not keep a message from other subscribers", async () => {
+  await using test = await TestDoor.open();
+  const [slow, plain, publisher] = [await test.client(), await test.client(), await test.client()];
+  await slow.call("PSUBSCRIBE", `*${"a".repeat(100_000)}b*`);
+  await plain.call("PSUBSCRIBE", "a*");
+  const channel = "a".repeat(1_000_000);
+  assertEquals(await publisher.call("PUBLISH", channel, "hello"), 1);
+  assertEquals(await plain.reply(), ["pmessage", "a*", channel, "hello"]);
+});
+
+Deno.test("unknown commands and wrong arguments count against a token's rate", async () => {
+  let left = 2;
+  const principal = { name: "app", roles: new Set(["read"]) };
+  await using test = await TestDoor.open({
+    access: {
+      ...OPEN_ACCESS,
+      isGuarded: () => true,
+      find: () => principal,
+      begin: () => left-- > 0 ? undefined : "slow down",
+    },
+  });
+  const client = await test.client();
+  await client.call("AUTH", "token");
+  await assertRejects(() => client.call("NONSENSE"), ServerError, "unknown command");
+  await assertRejects(() => client.call("GET"), ServerError, "wrong number");
+  await assertRejects(() => client.call("GET", "key"), ServerError, "TRYAGAIN slow down");
 });

@@ -11,10 +11,7 @@ export class DenoRandom implements Random {
   }
 
   int(bound: number): number {
-    assert(
-      Number.isInteger(bound) && bound >= 1 && bound <= 2 ** 32,
-      `bound out of range: ${bound}`,
-    );
+    assert(Number.isInteger(bound) && bound >= 1 && bound <= 2 ** 32, "the bound is in range");
     return Math.floor(Math.random() * bound);
   }
 

@@ -8,6 +8,7 @@ import { ErrorReply, NO_LIST, type Reply, WrittenReply } from "../protocol/reply
 import { draftOfEdit } from "../execution/drafts.ts";
 import { placeOf } from "../execution/transaction.ts";
 import type { Waiter } from "./blocked_clients.ts";
+import { REDIS_BLOCKING_KEYS_MAX } from "../../base/limits.ts";
 
 /** Timers hold no more; about 24 days. */
 const WAIT_MS_MAX = 2 ** 31 - 1;
@@ -15,6 +16,10 @@ const WAIT_MS_MAX = 2 ** 31 - 1;
 /** To a command that waits at a node that stops. */
 export const UNBLOCKED = new ErrorReply(
   "UNBLOCKED this node stops; nothing was taken: ask another one",
+);
+
+const TOO_MANY_KEYS = new ErrorReply(
+  `ERR the command would wait for more than the limit of ${REDIS_BLOCKING_KEYS_MAX} keys`,
 );
 
 /** How a command waits. */
@@ -39,6 +44,7 @@ export async function carryOutBlocking(
   const call = { ...given };
   const found = await attempt(call, blockingCall);
   if (found !== undefined) return found;
+  if (blockingCall.keys.length > REDIS_BLOCKING_KEYS_MAX) return TOO_MANY_KEYS;
   const place = door.blockedClients.enter(blockingCall);
   const over = Promise.withResolvers<Reply>();
   const { timeoutMs } = blockingCall;

@@ -10,6 +10,7 @@ import { type Call, type Command, CommandError, type ReadThenWrite, type Work } 
 import { readOne } from "./reading.ts";
 import { BYTES_TYPE } from "../../base/content_type.ts";
 import { rangeOf } from "./strings.ts";
+import { Cost, spend } from "../budget.ts";
 
 /** As far as Redis counts: 512 MiB. */
 const OFFSET_MAX = 2 ** 32 - 1;
@@ -74,6 +75,7 @@ const ONES = Uint8Array.from(
 );
 
 function countOnes(text: string, from: number, to: number): number {
+  spend((to - from) / 8 * Cost.step);
   let count = 0;
   while (from < to && from % 8 !== 0) count += bitAt(text, from++);
   for (; from + 8 <= to; from += 8) count += ONES[text.charCodeAt(from / 8)];
@@ -94,12 +96,14 @@ function bitCount({ words: [, key, start, end, ...rest] }: Call): Work {
 
 function findBit(text: string, bit: number, from: number, to: number): number {
   const none = bit === 1 ? 0 : 0xff;
+  const start = from;
   while (from < to) {
     if (from % 8 === 0 && from + 8 <= to && text.charCodeAt(from / 8) === none) from += 8;
-    else if (bitAt(text, from) === bit) return from;
+    else if (bitAt(text, from) === bit) break;
     else from++;
   }
-  return -1;
+  spend((from - start) / 8 * Cost.step);
+  return from < to ? from : -1;
 }
 
 function bitPosition({ words: [, key, wanted, start, end, ...rest] }: Call): Work {
@@ -171,6 +175,7 @@ function bitOperation({ words: [, name, into, ...keys] }: Call): ReadThenWrite {
         }
       }
       if (length === 0) return { operations: [{ kind: "delete", key: into }], reply: () => 0 };
+      spend(length * texts.length * Cost.copiedByte);
       const made = combineBits(texts, length, combine);
       return {
         operations: [{ kind: "put", key: into, ...written(made) }],

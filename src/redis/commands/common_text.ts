@@ -6,8 +6,10 @@ import { stringOf, typeOf } from "../values.ts";
 import { integerOf } from "./arguments.ts";
 import { type Call, type Command, CommandError, type Work } from "./command.ts";
 import { recordOf } from "./reading.ts";
+import { Cost, spend } from "../budget.ts";
+import { bytesFromLatin1 } from "../../base/bytes.ts";
 
-/** Lengths that are multiplied: a tenth of a second's work. */
+/** The size of the table: the product of the lengths. The shorter length fits 16 bits. */
 const CELLS_MAX = 16 * 1024 ** 2;
 
 interface MatchOptions {
@@ -35,15 +37,21 @@ function wishOf(options: readonly string[]): MatchOptions {
 }
 
 /** Lengths of what the beginnings of `a` and `b` have in common, row by row. */
-function lengthsOf(a: string, b: string): Uint32Array {
+function lengthsOf(a: string, b: string): Uint16Array {
   const width = b.length + 1;
-  const lengths = new Uint32Array((a.length + 1) * width);
+  const codes = bytesFromLatin1(b);
+  const lengths = new Uint16Array((a.length + 1) * width);
   for (let i = 1; i <= a.length; i++) {
-    for (let j = 1; j <= b.length; j++) {
-      const at = i * width + j;
-      lengths[at] = a[i - 1] === b[j - 1]
-        ? lengths[at - width - 1] + 1
-        : Math.max(lengths[at - width], lengths[at - 1]);
+    const code = a.charCodeAt(i - 1);
+    let left = 0;
+    let diagonal = 0;
+    for (let j = 0, at = i * width + 1; j < codes.length; j++, at++) {
+      const above = lengths[at - width];
+      // Without branches, which random input would mispredict: `isEqual` is 1 or 0.
+      const isEqual = ((code ^ codes[j]) - 1) >>> 31;
+      left += ((left - above) >>> 31) | ((left - diagonal - isEqual) >>> 31);
+      lengths[at] = left;
+      diagonal = above;
     }
   }
   return lengths;
@@ -56,14 +64,17 @@ interface Match {
 }
 
 /** From the end on. */
-function matchesOf(a: string, b: string, lengths: Uint32Array): Match[] {
+function matchesOf(a: string, b: string, lengths: Uint16Array): Match[] {
   const width = b.length + 1;
   const matches: Match[] = [];
   let [i, j] = [a.length, b.length];
   while (i > 0 && j > 0) {
     if (a[i - 1] === b[j - 1]) {
       const [endA, endB] = [i - 1, j - 1];
-      while (i > 0 && j > 0 && a[i - 1] === b[j - 1]) [i, j] = [i - 1, j - 1];
+      while (i > 0 && j > 0 && a[i - 1] === b[j - 1]) {
+        i--;
+        j--;
+      }
       matches.push({ a: [i, endA], b: [j, endB] });
     } else if (lengths[(i - 1) * width + j] > lengths[i * width + j - 1]) i--;
     else j--;
@@ -73,8 +84,11 @@ function matchesOf(a: string, b: string, lengths: Uint32Array): Match[] {
 
 function answer(a: string, b: string, { wants, lengthMin, withLengths }: MatchOptions): Reply {
   if ((a.length + 1) * (b.length + 1) > CELLS_MAX) {
-    throw new CommandError("ERR the strings are too long to be compared");
+    throw new CommandError(
+      `ERR the strings are too long to be compared: the product of their lengths exceeds the limit of ${CELLS_MAX}`,
+    );
   }
+  spend((a.length + 1) * (b.length + 1) * Cost.cell);
   const lengths = lengthsOf(a, b);
   const length = lengths[lengths.length - 1];
   if (wants === "length") return length;

@@ -3,6 +3,7 @@
 import { matcherOf } from "../patterns.ts";
 import { MapReply, type Reply, SetReply, Status } from "../protocol/reply.ts";
 import { type Call, type Command, CommandError, type CommandTable, keysOf } from "./command.ts";
+import { Cost, spend } from "../budget.ts";
 
 /** Names in Redis' access lists; null: there is none. */
 const CATEGORY_NAMES: Partial<Record<Command["group"], string | null>> = {
@@ -66,6 +67,9 @@ function describeCategories(table: CommandTable, name: string): Reply {
   return new SetReply(listCategories(table, name).map((category) => new Status(`@${category}`)));
 }
 
+/** The units of work of describing one command. */
+const DESCRIPTION_COST = 20 * Cost.key;
+
 /** How clients of clusters ask all nodes, and what they make of the answers. */
 const POLICIES: Readonly<Record<string, readonly [request: string, response?: string]>> = {
   "config|set": ["all_nodes", "all_succeeded"],
@@ -126,6 +130,7 @@ function keySpecsOf({ flags }: Command, first: number, last: number, step: numbe
 
 /** What COMMAND INFO says of a command, a subcommand counted from the container's name. */
 function described(table: CommandTable, command: Command): Reply {
+  spend(DESCRIPTION_COST);
   const { name, arity, flags, keys } = command;
   const shift = name.includes("|") ? 1 : 0;
   const first = keys === undefined ? 0 : keys.first + shift;
@@ -146,6 +151,7 @@ function described(table: CommandTable, command: Command): Reply {
 }
 
 function subcommandsOf(table: CommandTable, name: string): Command[] {
+  spend(DESCRIPTION_COST);
   const own = [...table.all()].filter((command) => command.name.startsWith(`${name}|`));
   return [...own, table.named(`${name}|help`)!];
 }
@@ -182,6 +188,7 @@ function docsOf(table: CommandTable, name: string): [Reply, Reply][] {
   const container = table.isContainer(name);
   const command = table.named(name) ?? (container ? subcommandsOf(table, name)[0] : undefined);
   if (command === undefined) return [];
+  spend(Cost.key);
   const fields: [Reply, Reply][] = [
     ["summary", container ? "Has subcommands." : command.summary],
     ["since", command.since],

@@ -2,7 +2,7 @@
 // they see together is not of one moment.
 
 import type { PartitionId } from "../../base/ids.ts";
-import { REDIS_KEYS_SIZE_BYTES_MAX, REDIS_SCAN_COUNT_MAX } from "../../base/limits.ts";
+import { REDIS_REPLY_SIZE_BYTES_MAX, REDIS_SCAN_COUNT_MAX } from "../../base/limits.ts";
 import type { PageAnswer } from "../../node/service.ts";
 import { pageAfter, type PageQuery } from "../../store/mod.ts";
 import type { Key, RecordView } from "../../store/types.ts";
@@ -17,6 +17,9 @@ import { OK, type Reply } from "../protocol/reply.ts";
 import { typeOf } from "../values.ts";
 import { integerOf } from "./arguments.ts";
 import { type Call, type Command, CommandError } from "./command.ts";
+import { TimeSlices } from "../../node/time_slices.ts";
+import { REPLY_TOO_LARGE } from "../budget.ts";
+import { measureReply } from "../protocol/reply_encoder.ts";
 
 const PAGE_SIZE_BYTES = 256 * 1024;
 const COUNT_DEFAULT = 10;
@@ -109,6 +112,7 @@ async function scan(call: Call): Promise<Reply> {
   const ranges = rangesOf(call, pattern);
   const nameOf = visible(call, pattern);
   const found: Key[] = [];
+  const slices = new TimeSlices(door.clock);
   // Where few keys match, more are looked at than were asked for: an answer costs more than they do.
   let left = pattern === "*" ? count : Math.max(count, LOOKED_AT_MIN);
   for (const partition of partitions) {
@@ -122,7 +126,9 @@ async function scan(call: Call): Promise<Reply> {
         : first;
       while (query !== undefined) {
         const { records, resume } = await page(call, partition, { ...query, limit: left });
+        if (slices.isOver) await slices.rest();
         for (const record of records) {
+          if (slices.isOver) await slices.rest();
           const name = nameOf(record);
           if (name === undefined || type !== undefined && typeOf(record) !== type) continue;
           found.push(name);
@@ -155,9 +161,12 @@ async function* pagesOf(
   ranges: readonly KeyRange[],
   want: PageQuery["want"] = "keys",
 ): AsyncGenerator<PageAnswer> {
+  // The leader's own pages resolve without a turn of the event loop.
+  const slices = new TimeSlices(call.door.clock);
   for (const range of ranges) {
     let query: PageQuery | undefined = { ...ALL, ...range, want };
     while (query !== undefined) {
+      if (slices.isOver) await slices.rest();
       const answer: PageAnswer = await page(call, partition, query);
       yield answer;
       query = answer.resume === undefined ? undefined : pageAfter(query, answer.resume);
@@ -169,17 +178,19 @@ async function keys(call: Call): Promise<Reply> {
   const pattern = call.words[1];
   const nameOf = visible(call, pattern);
   const found: Key[] = [];
+  const slices = new TimeSlices(call.door.clock);
   let sizeBytes = 0;
   for (const partition of call.door.partitionsFor(call.client)) {
     for await (const { records } of pagesOf(call, partition, rangesOf(call, pattern))) {
       for (const record of records) {
+        if (slices.isOver) await slices.rest();
         const name = nameOf(record);
         if (name === undefined) continue;
         found.push(name);
-        sizeBytes += name.length;
+        sizeBytes += measureReply(name, 2);
       }
-      if (sizeBytes > REDIS_KEYS_SIZE_BYTES_MAX) {
-        throw new CommandError("ERR too many keys match for one answer: use SCAN");
+      if (sizeBytes > REDIS_REPLY_SIZE_BYTES_MAX) {
+        throw new CommandError(`${REPLY_TOO_LARGE.text}, with SCAN`);
       }
     }
   }

@@ -7,6 +7,8 @@ import type { Client } from "../client.ts";
 import { matcherOf, prefixOf } from "../patterns.ts";
 import { NOTHING, PushReply, type Reply } from "../protocol/reply.ts";
 import { type Call, type Command, CommandError } from "./command.ts";
+import { TimeSlices } from "../../node/time_slices.ts";
+import { replyWithinBudget } from "../budget.ts";
 
 const NO_PERMISSION =
   "NOPERM this user has no permissions to access one of the channels used as arguments";
@@ -28,7 +30,9 @@ function subscribing(how: Listening): (call: Call) => Promise<Reply> {
     if (!names.every((one) => maySubscribe(client.principal, one, how === "pattern"))) {
       throw new CommandError(NO_PERMISSION);
     }
+    const slices = new TimeSlices(door.clock);
     for (const one of names) {
+      if (slices.isOver) await slices.rest();
       door.channels.subscribe(client, how, one);
       if (door.notifications.ready !== undefined) await door.notifications.ready;
       client.line.push(new PushReply([name, one, countFor(client, how)]));
@@ -37,10 +41,12 @@ function subscribing(how: Listening): (call: Call) => Promise<Reply> {
   };
 }
 
-function unsubscribing(how: Listening): (call: Call) => Reply {
-  return ({ client, door, words: [name, ...given] }) => {
+function unsubscribing(how: Listening): (call: Call) => Promise<Reply> {
+  return async ({ client, door, words: [name, ...given] }) => {
+    const slices = new TimeSlices(door.clock);
     const names = given.length > 0 ? given : [...client.listening[how]];
     for (const one of names) {
+      if (slices.isOver) await slices.rest();
       door.channels.unsubscribe(client, how, one);
       client.line.push(new PushReply([name, one, countFor(client, how)]));
     }
@@ -74,7 +80,10 @@ async function visibleNames({ client, door }: Call, how: Listening): Promise<str
 }
 
 function channelsNamed(how: Listening): (call: Call) => Promise<Reply> {
-  return async (call) => (await visibleNames(call, how)).filter(matcherOf(call.words[1] ?? "*"));
+  return async (call) => {
+    const names = await visibleNames(call, how);
+    return replyWithinBudget(() => names.filter(matcherOf(call.words[1] ?? "*")));
+  };
 }
 
 function counts(how: Listening): (call: Call) => Promise<Reply> {

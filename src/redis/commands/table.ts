@@ -6,7 +6,7 @@ import { BIT_COMMANDS } from "./bits.ts";
 import { CLIENT_COMMANDS } from "./clients.ts";
 import { CLUSTER_COMMANDS } from "./cluster.ts";
 import type { Queued } from "../client.ts";
-import { type Command, CommandError, type CommandTable } from "./command.ts";
+import { type Command, CommandError, type CommandTable, keysOf } from "./command.ts";
 import { COMMON_TEXT_COMMANDS } from "./common_text.ts";
 import { CONNECTION_COMMANDS } from "./connection.ts";
 import { EXPIRY_COMMANDS } from "./expiry.ts";
@@ -24,6 +24,7 @@ import { STRING_COMMANDS } from "./strings.ts";
 import { STRUCTURE_COMMANDS } from "./structures/mod.ts";
 import { TRACKING_COMMANDS } from "./tracking.ts";
 import { TRANSACTION_COMMANDS } from "./transactions.ts";
+import { REDIS_KEYS_SIZE_BYTES_MAX, REDIS_WORDS_MAX, TXN_COMPARES_MAX } from "../../base/limits.ts";
 
 /** How much of an unknown command's arguments its error repeats. */
 const SHOWN_LENGTH_MAX = 128;
@@ -90,7 +91,29 @@ function find(request: readonly string[]): Queued {
     }
   }
   if (!hasArity(command, request.length)) throw wrongArguments(command.name);
+  checkRequestSize(command, words);
   return { command: command.variant?.(words) ?? command, words: words.with(0, command.name) };
+}
+
+/** Bounds the work before a command runs: parsing its arguments, and routing and checking its keys. */
+function checkRequestSize(command: Command, words: readonly string[]): void {
+  const exceeds = (limit: string) =>
+    new CommandError(`ERR the command exceeds the limit of ${limit}`);
+  if (words.length > REDIS_WORDS_MAX) throw exceeds(`${REDIS_WORDS_MAX} arguments`);
+  if (words.length <= TXN_COMPARES_MAX && sumLengths(words) <= REDIS_KEYS_SIZE_BYTES_MAX) return;
+  const keys = keysOf(command, words);
+  if (sumLengths(keys) > REDIS_KEYS_SIZE_BYTES_MAX) {
+    throw exceeds(`${REDIS_KEYS_SIZE_BYTES_MAX} bytes of keys`);
+  }
+  // MGET, DEL and the like are divided into portions. A script's keys are counted as it reads them.
+  const isAtomic = !("work" in command) && command.group !== "scripting";
+  if (isAtomic && keys.length > TXN_COMPARES_MAX) throw exceeds(`${TXN_COMPARES_MAX} keys`);
+}
+
+function sumLengths(texts: readonly string[]): number {
+  let sum = 0;
+  for (const text of texts) sum += text.length;
+  return sum;
 }
 
 /** HELP, which every command with subcommands has. */

@@ -8,6 +8,7 @@ import { MapReply, OK, type Reply, SetReply } from "../protocol/reply.ts";
 import type { TrackingOptions } from "../push/tracking.ts";
 import { integerOf } from "./arguments.ts";
 import { type Call, type Command, CommandError } from "./command.ts";
+import { REDIS_TRACKED_PREFIXES_MAX } from "../../base/limits.ts";
 
 const OTHER_MODE = "before disabling tracking for this client, and then re-enabling it with a " +
   "different mode.";
@@ -75,7 +76,7 @@ function combineOptions(
   }
   if (!isBroadcast) return { redirect, prefixes: undefined, counts: counts ?? "all", noLoop };
   const all = [...before?.prefixes ?? []];
-  for (const prefix of prefixes.length === 0 ? [""] : prefixes) {
+  for (const prefix of prefixes.length === 0 ? [""] : new Set(prefixes)) {
     addPrefix(client, all, prefix, before);
   }
   return { redirect, prefixes: all, counts: "all", noLoop };
@@ -89,6 +90,9 @@ function addPrefix(
   before: TrackingOptions | undefined,
 ): void {
   if (prefixes.includes(prefix)) return;
+  if (prefixes.length >= REDIS_TRACKED_PREFIXES_MAX) {
+    throw new CommandError(`ERR a client may track at most ${REDIS_TRACKED_PREFIXES_MAX} prefixes`);
+  }
   const other = prefixes.find((one) => one.startsWith(prefix) || prefix.startsWith(one));
   if (other !== undefined) {
     throw new CommandError(

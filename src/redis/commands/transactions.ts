@@ -8,6 +8,9 @@ import { executionOf, sightsOf } from "../execution/transaction.ts";
 import { type Call, type Command, CommandError, type PlainManner } from "./command.ts";
 import { databaseOf } from "./connection.ts";
 
+/** The least size that a queued word counts as: short words take memory and time, too. */
+const WORD_SIZE_BYTES_MIN = 16;
+
 function multi({ client }: Call): Reply {
   if (client.transaction !== undefined) {
     throw new CommandError("ERR MULTI calls can not be nested");
@@ -71,7 +74,10 @@ async function watch(call: Call): Promise<Reply> {
 /** Takes a request into the client's transaction. Throws CommandError if there is no room. */
 export function queue(transaction: Transaction, request: Queued): void {
   const { command, words } = request;
-  transaction.sizeBytes += words.reduce((sum, word) => sum + word.length, 0);
+  transaction.sizeBytes += words.reduce(
+    (sum, word) => sum + Math.max(WORD_SIZE_BYTES_MIN, word.length),
+    0,
+  );
   if (
     transaction.queued.length >= REDIS_QUEUED_MAX ||
     transaction.sizeBytes > REDIS_QUEUED_SIZE_BYTES_MAX

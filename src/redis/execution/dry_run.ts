@@ -369,6 +369,7 @@ export class DryRun implements Structures {
     const made = this.#changes.madeBy(key);
     const lists = made === undefined ? this.#basis.lists(key) : listsMadeBy(made.edits);
     if (lists === undefined) throw new Impossible(LONG_ELSEWHERE);
+    spend(made === undefined ? Cost.key : made.edits.length * Cost.step);
     const draft = new MeteredDraft(lists);
     this.#drafts.push(draft);
     return longStructure(kind, draft);

@@ -26,7 +26,15 @@ import type { DryRun } from "./dry_run.ts";
 import { errorReply, replyOf } from "../replies.ts";
 import { SEVERAL } from "../spread.ts";
 import { tooLong } from "../values.ts";
-import { CommittedReplies, replyWithinBudget } from "../budget.ts";
+import {
+  checkReplySize,
+  CommittedReplies,
+  Cost,
+  OverBudget,
+  replyWithinBudget,
+  spend,
+  withBudget,
+} from "../budget.ts";
 import { TimeSlices } from "../../node/time_slices.ts";
 
 /** Keys that WATCH was told. */
@@ -82,11 +90,26 @@ type Step = { readonly reply: Reply; after?(): void } | {
 /** A command that is carried out by itself, since it goes beyond one partition. */
 type Alone = Extract<Command, { steps: unknown }>;
 
+function stepsOf(call: Call, queued: readonly Queued[]): (Step | Promise<Step>)[] {
+  return withBudget(() => queued.map((one) => stepOf(call, one)));
+}
+
+/** Charges the reports of the node, such as INFO and CLIENT LIST, by the text that they generate. */
+function answerInTransaction(command: Extract<Command, { answer: unknown }>, call: Call): Reply {
+  const isReport = ["server", "cluster"].includes(command.group) || command.name === "client|list";
+  if (!isReport) return command.answer(call);
+  spend(Cost.key);
+  const reply = command.answer(call);
+  spend(checkReplySize(reply) * Cost.element);
+  return reply;
+}
+
 function stepOf(call: Call, { command, words }: Queued): Step | Promise<Step> {
   const own = { ...call, words };
   try {
     if ("answer" in command) {
-      return { reply: command.answer(own), after: () => command.after?.(own) };
+      const reply = replyWithinBudget(() => answerInTransaction(command, own));
+      return { reply, after: () => command.after?.(own) };
     }
     if ("work" in command) {
       const work = command.work(own);
@@ -108,6 +131,7 @@ function stepOf(call: Call, { command, words }: Queued): Step | Promise<Step> {
 
 /** A command that fails within EXEC fails alone. */
 function failedStep(error: unknown): Step {
+  if (error instanceof OverBudget) return { reply: error.reply };
   return { reply: errorReply(error) };
 }
 
@@ -121,7 +145,7 @@ export function executionOf(call: Call, queued: readonly Queued[], watched: Watc
   if (watched.values().some(({ revision }) => revision === 0)) {
     return { steps: () => executeTogether(call, queued, watched) };
   }
-  const steps = queued.map((one) => stepOf(call, one));
+  const steps = stepsOf(call, queued);
   const work = steps.some((step) => step instanceof Promise)
     ? undefined
     : workOf(steps as Step[], watched);
@@ -290,7 +314,7 @@ async function executeTogether(
   queued: readonly Queued[],
   watched: Watched,
 ): Promise<Reply> {
-  const draft = await draftOfAll(call, queued, queued.map((one) => stepOf(call, one)), watched);
+  const draft = await draftOfAll(call, queued, stepsOf(call, queued), watched);
   const place = placeOf(call, draft.keys);
   if (place === undefined) return await replyAlone(draft, call.door.scripts.pacer);
   const drafted = await call.door.draft(call.client, place, draft);

@@ -115,12 +115,15 @@ function encode(reply: Reply, resp: RespVersion, sink: Sink, lengthMax: number):
 /** Counts bytes without building them. */
 class CountingSink implements Sink {
   length = 0;
+  /** The number of aggregates. */
+  listCount = 0;
 
   text(text: string): void {
     this.length += text.length;
   }
 
-  integer(_sign: string, value: number): void {
+  integer(sign: string, value: number): void {
+    if (sign !== "$" && sign !== ":") this.listCount++;
     const isShort = value >= 0 && value < 100 && Number.isInteger(value);
     this.length += 3 + (isShort ? (value < 10 ? 1 : 2) : String(value).length);
   }
@@ -157,10 +160,33 @@ class TextSink implements Sink {
   }
 }
 
-/** Returns the encoded size of a reply in bytes. Stops counting once it exceeds `sizeBytesMax`. */
-export function measureReply(reply: Reply, resp: RespVersion, sizeBytesMax = Infinity): number {
+/** The RESP2 sizes of long replies, which are asked for several times on their way out. */
+const knownSizes = new WeakMap<object, number>();
+
+/**
+ * Returns the encoded size of a reply in bytes. Stops counting once it exceeds `sizeBytesMax`.
+ * `onLists` is told of nested aggregates as they are counted, and may throw.
+ */
+export function measureReply(
+  reply: Reply,
+  resp: RespVersion,
+  sizeBytesMax = Infinity,
+  onLists?: (count: number) => void,
+): number {
   const sink = new CountingSink();
-  encode(reply, resp, sink, sizeBytesMax);
+  const frame = open(reply, resp, sink);
+  if (frame === undefined) return sink.length;
+  const known = resp === 2 ? knownSizes.get(reply as object) : undefined;
+  if (known !== undefined) return known;
+  const stack = [frame];
+  while (stack.length > 0 && sink.length <= sizeBytesMax) {
+    sink.listCount = 0;
+    resume(stack, resp, sink, Math.min(sizeBytesMax, sink.length + PIECE_SIZE_BYTES));
+    if (sink.listCount > 0) onLists?.(sink.listCount);
+  }
+  if (resp === 2 && stack.length === 0 && sink.length > PIECE_SIZE_BYTES) {
+    knownSizes.set(reply as object, sink.length);
+  }
   return sink.length;
 }
 

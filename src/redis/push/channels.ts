@@ -5,9 +5,15 @@
 import { BytesReader, BytesWriter } from "../../base/codec.ts";
 import type { Key } from "../../store/types.ts";
 import type { Client } from "../client.ts";
-import { type Matcher, matcherOf } from "../patterns.ts";
+import { type BoundedMatcher, compileBoundedMatcher } from "../patterns.ts";
 import { PushReply } from "../protocol/reply.ts";
 import { mayReceive } from "./channel_access.ts";
+import {
+  REDIS_PATTERNS_MAX,
+  REDIS_PATTERNS_SIZE_BYTES_MAX,
+  REDIS_WORK_UNITS_MAX,
+} from "../../base/limits.ts";
+import { CommandError } from "../commands/command.ts";
 
 /** How a client listens: to a channel, to all whose names match, or to a channel of a cluster's own kind. */
 export type Listening = "channel" | "pattern" | "shard";
@@ -40,7 +46,8 @@ type Question =
 const REMEMBERED_MAX = 10_000;
 
 interface Audience {
-  readonly matches: Matcher;
+  /** Present for a pattern. */
+  readonly matches: BoundedMatcher | undefined;
   readonly clients: Set<Client>;
 }
 
@@ -59,6 +66,8 @@ export class Channels {
   /** How many clients of other nodes got the last message to a channel: for those who can't wait to be told. */
   readonly #elsewhere = new Map<string, number>();
 
+  #patternBytes = 0;
+
   constructor(broadcast: Broadcasting) {
     this.#broadcast = broadcast;
     broadcast.listen((message) => {
@@ -76,7 +85,8 @@ export class Channels {
     const audiences = this.#audiences[how];
     let audience = audiences.get(name);
     if (audience === undefined) {
-      audience = { matches: matcherOf(name), clients: new Set() };
+      const matches = how === "pattern" ? this.#addPattern(name) : undefined;
+      audience = { matches, clients: new Set() };
       audiences.set(name, audience);
       this.onAudience(how, name, 1);
     }
@@ -84,10 +94,32 @@ export class Channels {
     client.listening[how].add(name);
   }
 
+  /** Compiles a new pattern. Throws CommandError if the node has no room for it. */
+  #addPattern(pattern: string): BoundedMatcher {
+    const sizeBytes = this.#patternBytes + pattern.length;
+    if (
+      this.#audiences.pattern.size >= REDIS_PATTERNS_MAX ||
+      sizeBytes > REDIS_PATTERNS_SIZE_BYTES_MAX
+    ) {
+      throw new CommandError(
+        `ERR the node's subscriptions would exceed the limit of ${REDIS_PATTERNS_MAX} patterns or ${REDIS_PATTERNS_SIZE_BYTES_MAX} bytes`,
+      );
+    }
+    const matches = compileBoundedMatcher(pattern);
+    this.#patternBytes = sizeBytes;
+    return matches;
+  }
+
+  /** Each pattern's equal share of one message's work: a slow pattern takes nothing from the others. */
+  get #unitsPerPattern(): number {
+    return REDIS_WORK_UNITS_MAX / 2 / this.#audiences.pattern.size;
+  }
+
   unsubscribe(client: Client, how: Listening, name: string): void {
     const audience = this.#audiences[how].get(name);
     audience?.clients.delete(client);
     if (audience?.clients.size === 0 && this.#audiences[how].delete(name)) {
+      if (how === "pattern") this.#patternBytes -= name.length;
       this.onAudience(how, name, -1);
     }
     client.listening[how].delete(name);
@@ -150,7 +182,7 @@ export class Channels {
     tell(this.#audiences[how].get(channel)?.clients ?? [], reply);
     if (isShard) return count;
     for (const [pattern, { matches, clients }] of this.#audiences.pattern) {
-      if (!isMeant(pattern) || !matches(channel)) continue;
+      if (!isMeant(pattern) || !matches!(channel, this.#unitsPerPattern)) continue;
       tell(clients, new PushReply(["pmessage", pattern, channel, message]));
     }
     return count;
@@ -162,7 +194,7 @@ export class Channels {
       (this.#elsewhere.get(nameIn(isShard, channel)) ?? 0);
     if (isShard) return count;
     for (const { matches, clients } of this.#audiences.pattern.values()) {
-      if (matches(channel)) count += clients.size;
+      if (matches!(channel, this.#unitsPerPattern)) count += clients.size;
     }
     return count;
   }

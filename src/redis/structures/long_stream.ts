@@ -19,6 +19,8 @@ import { Cost, spend } from "../budget.ts";
 const [ENTRIES, FACTS, PENDING, BY_CONSUMER] = [0, 1, 2, 3];
 /** Later than an id, and than the text of a consumer. */
 const BEYOND_IDS = "\xff".repeat(17);
+/** Where the consumer begins in the value of a pending item: after two numbers. */
+const CONSUMER_OFFSET = 16;
 const made = new NewItem();
 const seen = new Item();
 
@@ -32,6 +34,11 @@ function put(draft: LongDraft, list: number, key: string, value: string | undefi
   const removed = draft.list(list).found ? 1 : 0;
   const item = value === undefined ? undefined : made.begin(key.length).text(key).text(value);
   if (removed > 0 || item !== undefined) draft.splice(list, place, removed, item);
+}
+
+function encodeId(id: StreamId): string {
+  spend(Cost.search);
+  return bytesOfId(id);
 }
 
 function idIn(bytes: string): StreamId {
@@ -75,14 +82,14 @@ class LongEntries implements ItemsById<Entry> {
   splice(from: number, count: number, ...added: readonly Entry[]): void {
     if (count > 0) this.#draft.splice(ENTRIES, from, count);
     for (const { id, fields, values } of added) {
-      const key = bytesOfId(id);
+      const key = encodeId(id);
       const value = fields.map((field, i) => sizedText(field) + sizedText(values[i])).join("");
       this.#draft.append(ENTRIES, 1, [made.begin(key.length).text(key).text(value)]);
     }
   }
 
   countBefore(id: StreamId): number {
-    return find(this.#draft, ENTRIES, bytesOfId(id));
+    return find(this.#draft, ENTRIES, encodeId(id));
   }
 }
 
@@ -137,19 +144,44 @@ class LongPending implements PendingItems {
   }
 
   splice(from: number, count: number, ...added: readonly Pending[]): void {
-    for (const { id, consumer } of count === 0 ? [] : this.slice(from, from + count)) {
-      put(this.#draft, PENDING, this.#group + bytesOfId(id), undefined);
-      put(this.#draft, BY_CONSUMER, this.#group + sizedText(consumer) + bytesOfId(id), undefined);
-    }
-    for (const { id, consumer, deliveredMs, deliveries } of added) {
-      const value = bytesOfNumber(deliveredMs) + bytesOfNumber(deliveries) + consumer;
-      put(this.#draft, PENDING, this.#group + bytesOfId(id), value);
-      put(this.#draft, BY_CONSUMER, this.#group + sizedText(consumer) + bytesOfId(id), "");
-    }
+    for (const { id } of count === 0 ? [] : this.slice(from, from + count)) this.release(id);
+    for (const pending of added) this.put(pending);
+  }
+
+  /** Returns the place of an id in the pending list, and its consumer if the id is there. */
+  #locate(idBytes: string): { place: number; owner: string | undefined } {
+    const list = this.#draft.list(PENDING);
+    const place = find(this.#draft, PENDING, this.#group + idBytes);
+    if (!list.found) return { place, owner: undefined };
+    return { place, owner: valueIn(list.at(place, seen)).slice(CONSUMER_OFFSET) };
+  }
+
+  #index(consumer: string, idBytes: string, value: "" | undefined): void {
+    put(this.#draft, BY_CONSUMER, this.#group + sizedText(consumer) + idBytes, value);
+  }
+
+  put({ id, consumer, deliveredMs, deliveries }: Pending): void {
+    const idBytes = encodeId(id);
+    const { place, owner } = this.#locate(idBytes);
+    const item = made.begin(this.#group.length + idBytes.length).text(this.#group).text(idBytes)
+      .text(bytesOfNumber(deliveredMs)).text(bytesOfNumber(deliveries)).text(consumer);
+    this.#draft.splice(PENDING, place, owner === undefined ? 0 : 1, item);
+    if (owner === consumer) return;
+    if (owner !== undefined) this.#index(owner, idBytes, undefined);
+    this.#index(consumer, idBytes, "");
+  }
+
+  release(id: StreamId): boolean {
+    const idBytes = encodeId(id);
+    const { place, owner } = this.#locate(idBytes);
+    if (owner === undefined) return false;
+    this.#draft.splice(PENDING, place, 1);
+    this.#index(owner, idBytes, undefined);
+    return true;
   }
 
   countBefore(id: StreamId): number {
-    return find(this.#draft, PENDING, this.#group + bytesOfId(id)) - this.#from;
+    return find(this.#draft, PENDING, this.#group + encodeId(id)) - this.#from;
   }
 
   countOf(consumer: string): number {
@@ -185,6 +217,7 @@ export class LongStream extends Stream {
     for (
       const [key, value] of readItems(list, 0, list.size, (item) => [keyIn(item), valueIn(item)])
     ) {
+      spend(Cost.key); // Parsing the fact here, and comparing it in `flush`.
       this.#facts.set(key, value);
       const place = new StreamItemReader(key);
       const held = new StreamItemReader(value);

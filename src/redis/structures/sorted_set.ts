@@ -1,5 +1,7 @@
 // Members in the order of their scores, those of one score in the order of their bytes.
 
+import { Cost, spend } from "../budget.ts";
+
 export interface Scored {
   readonly member: string;
   readonly score: number;
@@ -9,7 +11,9 @@ export interface Scored {
 type Order = (a: Scored) => number;
 
 function compare(a: Scored, b: Scored): number {
+  spend(Cost.element);
   if (a.score !== b.score) return a.score - b.score;
+  spend(Math.min(a.member.length, b.member.length) * Cost.copiedByte);
   return a.member < b.member ? -1 : a.member > b.member ? 1 : 0;
 }
 
@@ -21,6 +25,7 @@ export class SortedSet {
   /** Of members that differ, in any order. */
   constructor(members: Iterable<Scored> = []) {
     const ranked = [...members];
+    spend(ranked.length * Cost.hashedMember);
     this.#ranked = ranked;
     for (let i = 1; i < ranked.length; i++) {
       if (compare(ranked[i - 1], ranked[i]) < 0) continue;
@@ -73,7 +78,9 @@ export class SortedSet {
     if (before === score) return;
     if (before !== undefined) this.delete(member);
     const one = { member, score };
-    this.#ranked.splice(this.countBefore((other) => compare(other, one)), 0, one);
+    const rank = this.countBefore((other) => compare(other, one));
+    spend((this.size - rank) * Cost.copiedByte);
+    this.#ranked.splice(rank, 0, one);
     this.#scores.set(member, score);
   }
 
@@ -87,6 +94,7 @@ export class SortedSet {
 
   /** Removes the members of ranks [from, to). */
   deleteRanks(from: number, to: number): void {
+    spend((this.size - from) * Cost.copiedByte);
     const removed = this.#ranked.splice(from, Math.max(0, to - from));
     for (const { member } of removed) this.#scores.delete(member);
   }

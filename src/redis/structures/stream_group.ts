@@ -2,6 +2,7 @@
 // acknowledged it.
 
 import { compareIds, countBefore, type ItemsById, placeOf, type StreamId } from "./stream_id.ts";
+import { Cost, spend } from "../budget.ts";
 
 /** An entry that a consumer has got and not acknowledged. The entry itself may be deleted by now. */
 export interface Pending {
@@ -16,6 +17,9 @@ export interface PendingItems extends ItemsById<Pending> {
   /** Of one consumer, after an id; present where there is a quicker way than a look at all. */
   of?(consumer: string, after: StreamId | undefined, countMax: number): Pending[];
   countOf?(consumer: string): number;
+  /** As in {@linkcode ConsumerGroup}; present where addressing by id is faster than by place. */
+  put?(pending: Pending): void;
+  release?(id: StreamId): boolean;
 }
 
 export class ConsumerGroup {
@@ -42,12 +46,14 @@ export class ConsumerGroup {
 
   /** The names of its consumers, in the order of their bytes. */
   get consumers(): string[] {
+    spend(this.seenMs.size * Cost.search);
     return [...this.seenMs.keys()].sort();
   }
 
   /** `countMax` of them at most, after an id if one is given. */
   pendingOf(consumer: string, after?: StreamId, countMax = Infinity): Pending[] {
     if (this.pending.of !== undefined) return this.pending.of(consumer, after, countMax);
+    spend(this.pending.length * Cost.element);
     return this.pending.slice().filter((one) =>
       one.consumer === consumer && (after === undefined || compareIds(one.id, after) > 0)
     ).slice(0, countMax);
@@ -64,12 +70,16 @@ export class ConsumerGroup {
 
   /** Takes the place of what was pending with the same id. */
   put(pending: Pending): void {
+    if (this.pending.put !== undefined) return this.pending.put(pending);
+    spend(Cost.search);
     const place = countBefore(this.pending, pending.id);
     this.pending.splice(place, this.pending.at(place)?.id === pending.id ? 1 : 0, pending);
   }
 
   /** False if it was not pending. */
   release(id: StreamId): boolean {
+    if (this.pending.release !== undefined) return this.pending.release(id);
+    spend(Cost.search);
     const place = placeOf(this.pending, id);
     if (place === undefined) return false;
     this.pending.splice(place, 1);

@@ -31,6 +31,7 @@ export function looking<K extends Kind>(
     return {
       keys: [key],
       run: (structures) => {
+        spend(call.words.length * Cost.hashedMember);
         const structure = structures.find(key, kind);
         if (structure !== undefined) return answer(structure, call);
         return typeof none === "function" ? none(call) : none;
@@ -52,6 +53,7 @@ export function changing<K extends CollectionKind>(
     return {
       keys: [key],
       run: (structures) => {
+        spend(call.words.length * Cost.hashedMember);
         const { reply, did } = change(structures.open(key, kind), call);
         if (did) structures.changed(key);
         return reply;
@@ -143,16 +145,17 @@ export function scanning<K extends Exclude<CollectionKind, "list">, T>(
   return (call) => {
     const { door: { cursors }, words: [, , cursor, ...options] } = call;
     if (!/^\d{1,20}$/.test(cursor)) throw new CommandError("ERR invalid cursor");
-    let matches = matcherOf("*");
+    let pattern = "*";
     let count = SCAN_COUNT;
     for (let i = 0; i < options.length; i += 2) {
       const value = options[i + 1];
       const option = options[i].toUpperCase();
       if (value === undefined) throw syntaxError();
-      if (option === "MATCH") matches = matcherOf(value);
+      if (option === "MATCH") pattern = value;
       else if (option !== "COUNT" || integerOf(value) < 1) throw syntaxError();
       else count = Math.min(integerOf(value), REDIS_ITEMS_READ_MAX - 1);
     }
+    const matches = matcherOf(pattern);
     return looking(kind, ["0", []], (structure) => {
       let next = "0";
       let members: Iterable<T>;
@@ -169,6 +172,7 @@ export function scanning<K extends Exclude<CollectionKind, "list">, T>(
       } else members = all(structure);
       const answers: Reply[] = [];
       for (const member of members) {
+        spend(2 * Cost.element);
         const shown = show(member);
         if (matches(shown[0])) answers.push(...shown);
       }
@@ -195,7 +199,9 @@ export function sample<T>(
     return members.slice(place, place + 1)[0];
   };
   if (count < 0) {
-    if (-count > SAMPLE_MAX) throw new CommandError("ERR value is out of range");
+    if (-count > SAMPLE_MAX) {
+      throw new CommandError(`ERR value is out of range: the limit is ${SAMPLE_MAX} members`);
+    }
     spend(-count * Cost.element);
     // With more draws than members, each member is read once and then shared.
     const all = -count >= size ? members.slice(0, size) : undefined;
@@ -235,6 +241,7 @@ export function sampling<K extends Exclude<CollectionKind, "list">, T>(
     if (options.length > (isWhole ? 1 : 0)) throw syntaxError();
     return looking(kind, [], (structure) => {
       const found = sample(membersOf(structure), wanted, call);
+      if (isWhole) spend(found.length * 2 * Cost.nestedReply);
       return isWhole ? whole.reply(found) : found.map(textOf);
     })(call);
   };

@@ -21,6 +21,7 @@ import {
   placesOf,
   TWO_KEYS,
 } from "./define.ts";
+import { Cost, spend } from "../../budget.ts";
 
 export type End = "left" | "right";
 
@@ -38,6 +39,7 @@ function push(list: List, end: End, members: readonly string[]): void {
   // In pieces: a call has a bounded number of arguments.
   for (let at = 0; at < members.length; at += PIECE_LENGTH) {
     const piece = members.slice(at, at + PIECE_LENGTH);
+    if (end === "left" && Array.isArray(list)) spend(list.length * Cost.copiedByte);
     if (end === "right") list.splice(list.length, 0, ...piece);
     else list.splice(0, 0, ...piece.reverse());
   }
@@ -50,12 +52,14 @@ function take(list: List, end: End, count: number): string[] {
 }
 
 function drop(list: List, from: number, count: number): void {
-  if (Array.isArray(list)) list.splice(from, count);
-  else list.remove(from, count);
+  if (!Array.isArray(list)) return list.remove(from, count);
+  spend((list.length - from) * Cost.copiedByte);
+  list.splice(from, count);
 }
 
 /** Where an array has members that equal a text, in [from, to). */
 function searchArray(list: readonly string[], member: string, from: number, to: number): number[] {
+  spend((to - from) * Cost.step);
   const found: number[] = [];
   for (let at = from; at < to; at++) if (list[at] === member) found.push(at);
   return found;
@@ -78,6 +82,7 @@ function* search(list: List, member: string, from: End, most = Infinity): Genera
     const found = Array.isArray(list)
       ? searchArray(list, member, start, stop)
       : list.search(member, start, stop);
+    spend(found.length * Cost.hashedMember);
     yield* from === "left" ? found : found.reverse();
   }
 }

@@ -6,12 +6,14 @@ import type { Scored } from "../../structures/sorted_set.ts";
 import type { StructureKinds } from "../../structures/structure.ts";
 import { withoutHexadecimal } from "../arguments.ts";
 import { CommandError } from "../command.ts";
+import { Cost, spend } from "../../budget.ts";
 
-const NUMBER = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i;
+const NUMBER = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 const INFINITY = /^([+-]?)inf(?:inity)?$/i;
 
 /** Undefined if the text is no number. */
 export function numberOf(text: string): number | undefined {
+  spend(Cost.readMember + text.length * Cost.step);
   const digits = withoutHexadecimal(text);
   if (NUMBER.test(digits)) {
     const value = Number(digits);
@@ -33,6 +35,7 @@ export function scoreOf(text: string): number {
 }
 
 export function scoreText(score: number): string {
+  spend(Number.isInteger(score) ? Cost.readMember : 2 * Cost.readMember);
   if (Number.isFinite(score)) return Object.is(score, -0) ? "-0" : String(score);
   return score > 0 ? "inf" : "-inf";
 }

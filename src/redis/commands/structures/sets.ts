@@ -21,22 +21,39 @@ import {
   scanning,
   TWO_KEYS,
 } from "./define.ts";
+import { Cost, hashCost, spend } from "../../budget.ts";
 
 type Members = StructureKinds["set"];
 
 type Combine = (sets: readonly Members[]) => Set<string>;
 
-const union: Combine = (sets) => new Set(sets.flatMap((set) => [...set]));
+/** Charges a lookup in a short set. A long set charges its own. */
+function contains(set: Members, member: string): boolean {
+  if (set instanceof Set) spend(Cost.element);
+  return set.has(member);
+}
+
+function collect(members: Iterable<string>, into = new Set<string>()): Set<string> {
+  for (const member of members) {
+    spend(hashCost(member));
+    into.add(member);
+  }
+  return into;
+}
+
+const union: Combine = (sets) =>
+  sets.reduce<Set<string>>((all, set) => collect(set, all), new Set());
 
 const difference: Combine = ([first, ...others]) =>
-  new Set([...first].filter((member) => !others.some((set) => set.has(member))));
+  collect([...first].filter((member) => !others.some((set) => contains(set, member))));
 
 const intersection: Combine = (sets) => {
   const [smallest, ...others] = [...sets].sort((a, b) => a.size - b.size);
-  return new Set([...smallest].filter((member) => others.every((set) => set.has(member))));
+  return collect([...smallest].filter((member) => others.every((set) => contains(set, member))));
 };
 
 function setsOf(structures: Structures, keys: readonly Key[]): Members[] {
+  spend(keys.length * Cost.hashedMember);
   return keys.map((key) => structures.find(key, "set") ?? new Set<string>());
 }
 

@@ -9,6 +9,7 @@ import { type Call, type Command, CommandError, type Edit } from "../command.ts"
 import { countedKeys, countedKeysIfAny, countOption, family } from "./define.ts";
 import { numberOf } from "./scores.ts";
 import { scoredReply } from "./sorted_sets.ts";
+import { Cost, hashCost, spend } from "../../budget.ts";
 
 type Scores = ReadonlyMap<string, number>;
 type Aggregate = (a: number, b: number) => number;
@@ -52,14 +53,23 @@ const intersection: Combine = (all, aggregate) => {
 };
 
 const difference: Combine = ([first, ...others]) =>
-  new Map([...first].filter(([member]) => !others.some((one) => one.has(member))));
+  new Map([...first].filter(([member]) => {
+    spend(others.length * Cost.element);
+    return !others.some((one) => one.has(member));
+  }));
+
+/** A member is hashed when its set is read, and again when the sets are combined. */
+const HASHES_PER_MEMBER = 2;
 
 function scoresOf(structures: Structures, key: Key, weight: number): Scores {
   if (structures.heldBy(key) === "set") {
-    return new Map(Array.from(structures.find(key, "set")!, (member) => [member, weight]));
+    const members = [...structures.find(key, "set")!];
+    for (const member of members) spend(HASHES_PER_MEMBER * hashCost(member));
+    return new Map(members.map((member) => [member, weight]));
   }
   const sorted = structures.find(key, "zset");
   const members = sorted?.slice(0, sorted.size) ?? [];
+  for (const { member } of members) spend(HASHES_PER_MEMBER * hashCost(member));
   return new Map(members.map(({ member, score }) => [member, score * weight]));
 }
 
@@ -101,6 +111,7 @@ function made(
   combine: Combine,
   { keys, weights, aggregate }: CombinationOptions,
 ): SortedSet {
+  spend(keys.length * Cost.key);
   const all = keys.map((key, i) => scoresOf(structures, key, weights[i]));
   return new SortedSet(
     Array.from(combine(all, aggregate), ([member, score]) => ({ member, score })),

@@ -11,6 +11,7 @@ import { integerOf } from "../arguments.ts";
 import { type Call, type Command, CommandError, type Edit } from "../command.ts";
 import { ONE_KEY } from "./define.ts";
 import { numberOf } from "./scores.ts";
+import { Cost, hashCost, spend } from "../../budget.ts";
 
 /** Where something stands for each member: in a string, or in a hash's field. */
 interface WaitingClient {
@@ -52,13 +53,13 @@ function wishOf(words: readonly string[], mayStore: boolean): SortOptions {
   let isReverse = false;
   let isText = false;
   let into: Key | undefined;
-  const rest = words.slice(2);
+  let at = 2;
   const next = () => {
-    const word = rest.shift();
+    const word = words[at++];
     if (word === undefined) throw syntaxError();
     return word;
   };
-  while (rest.length > 0) {
+  while (at < words.length) {
     const option = next().toUpperCase();
     if (option === "ASC") isReverse = false;
     else if (option === "DESC") isReverse = true;
@@ -100,6 +101,7 @@ function lookUp(
   member: string,
 ): string | undefined {
   const key = keyOf(member);
+  spend(hashCost(key));
   if (field === undefined) return structures.text(key);
   return structures.heldBy(key) === "hash" ? structures.find(key, "hash")?.get(field) : undefined;
 }
@@ -125,6 +127,8 @@ function ordered(structures: Structures, members: readonly string[], wish: SortO
         : compareKeys(a, b)
     : () => 0;
   weighed.sort((a, b) => {
+    const comparedBytes = isText ? a.text?.length ?? 0 : a.member.length;
+    spend(Cost.element + comparedBytes * Cost.copiedByte);
     const order = a.number === b.number ? compare(a.text, b.text) : a.number < b.number ? -1 : 1;
     const decided = order !== 0 || isText ? order : compareKeys(a.member, b.member);
     return isReverse ? -decided : decided;
@@ -136,7 +140,11 @@ function ordered(structures: Structures, members: readonly string[], wish: SortO
 function* neededKeys({ by, get }: SortOptions, members: readonly string[]): Generator<Key> {
   for (const place of [by, ...get]) {
     if (typeof place === "string") continue;
-    for (const member of members) yield place.keyOf(member);
+    for (const member of members) {
+      const key = place.keyOf(member);
+      spend(Cost.key + hashCost(key));
+      yield key;
+    }
   }
 }
 
@@ -163,6 +171,7 @@ function sort({ client, words, database = 0 }: Call, mayStore: boolean): Edit {
       const from = Math.max(0, offset);
       const chosen = ordered(structures, members, wish)
         .slice(from, count < 0 ? undefined : from + count);
+      spend(chosen.length * get.length * Cost.readMember);
       const answers = get.length === 0 ? chosen : chosen.flatMap((member) =>
         get.map((place) => {
           if (place === "member") return member;

@@ -15,6 +15,7 @@ import {
   ZERO_ID,
 } from "../../structures/stream_id.ts";
 import { type Call, CommandError, type Edit } from "../command.ts";
+import { Cost, spend } from "../../budget.ts";
 
 /** Throws CommandError. */
 export function idOf(text: string, sequence?: string): StreamId {
@@ -47,7 +48,10 @@ export function rangeEnd(text: string): StreamId {
 }
 
 export function entryReply({ id, fields, values }: Entry): Reply {
-  return [id, fields.flatMap((field, i) => [field, values[i]])];
+  spend(2 * (fields.length + 1) * Cost.element);
+  const pairs: string[] = [];
+  for (let i = 0; i < fields.length; i++) pairs.push(fields[i], values[i]);
+  return [id, pairs];
 }
 
 /** An error of a subcommand with too many words, or unknown ones. */

@@ -16,6 +16,7 @@ import { INT64_MAX, integerFrom, integerOf } from "../arguments.ts";
 import { type Call, type Command, CommandError, type Edit } from "../command.ts";
 import { family, ONE_KEY } from "./define.ts";
 import { entryReply, groupIn, idOf, rangeEnd, rangeStart } from "./stream_arguments.ts";
+import { REDIS_DELIVERIES_MAX } from "../../../base/limits.ts";
 
 // --------------------------------------------------------------------------------------------- XPENDING
 
@@ -197,6 +198,7 @@ function autoClaim({ words }: Call): Edit {
     else if (option === "COUNT" && i + 1 < options.length) {
       countMax = integerFrom(options[++i], 1, "COUNT must be > 0");
       if (countMax > CLAIMED_MAX) throw new CommandError("ERR COUNT must be > 0");
+      countMax = Math.min(countMax, REDIS_DELIVERIES_MAX);
     } else throw syntaxError();
   }
   return {
@@ -205,7 +207,8 @@ function autoClaim({ words }: Call): Edit {
       const found = groupIn(structures, key, name);
       const { stream, group } = found;
       const start = countBefore(group.pending, from);
-      const lookedAt = group.pending.slice(start, start + countMax * LOOKED_AT_FACTOR);
+      const lookedAtMax = Math.min(countMax * LOOKED_AT_FACTOR, REDIS_DELIVERIES_MAX);
+      const lookedAt = group.pending.slice(start, start + lookedAtMax);
       const claimed: Reply[] = [];
       const deleted: StreamId[] = [];
       let next = start + lookedAt.length;

@@ -9,6 +9,7 @@ import { GREATEST_ID, idAfter, type StreamId } from "../../structures/stream_id.
 import { CommandError, type Edit } from "../command.ts";
 import { entryReply, groupIn, idOf } from "./stream_arguments.ts";
 import type { Consumer, StreamReadOptions } from "./stream_wish.ts";
+import { REDIS_DELIVERIES_MAX } from "../../../base/limits.ts";
 
 interface Shared {
   readonly stream: Stream;
@@ -88,10 +89,14 @@ export function readForGroup(
       return { key, after, shared };
     });
     const replies: [Key, Reply][] = [];
+    let deliveriesLeft = REDIS_DELIVERIES_MAX;
     for (const { key, after, shared } of found) {
+      // Every stream gets at least one entry: an empty list would say that it has none.
+      const own = { ...wish, countMax: Math.min(wish.countMax, Math.max(1, deliveriesLeft)) };
       const entries = after === ">"
-        ? takeNew(shared, wish, name, timeMs)
-        : takeAgain(shared, idOf(after), wish, name, timeMs);
+        ? takeNew(shared, own, name, timeMs)
+        : takeAgain(shared, idOf(after), own, name, timeMs);
+      deliveriesLeft -= entries.length;
       if (entries.length === 0 && after === ">") continue;
       shared.group.seenMs.set(name, timeMs);
       structures.changed(key);

@@ -7,6 +7,8 @@ import type { Principal, Role } from "../auth/mod.ts";
 export interface CallGate {
   /** Whether the token allows this, and nothing else has to be counted or told. */
   isFree(role: Role, key: string): boolean;
+  /** Counts a malformed call against the token's rate. Returns the 429 if that is used up. */
+  countMalformed(): Response | undefined;
   /** Answers a call as a request of its own. */
   ask(request: Request): Response | Promise<Response>;
 }

@@ -93,7 +93,7 @@ export const CALL_MUTANTS: readonly Mutant[] = [
     seenIn: "a door that admits the line, not its calls",
     recipe: access("travel"),
     file: "src/http/access/access_control.ts",
-    target: "{ principal, scope, isFree, address }",
+    target: "{ principal, scope, isFree, countMalformed, address }",
     replacement: "{ principal, isFree: isFree && (() => true), address }",
   },
   {

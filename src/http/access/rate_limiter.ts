@@ -12,7 +12,7 @@ interface Bucket {
   inFlight: number;
 }
 
-interface Refusal {
+export interface Refusal {
   readonly reason: string;
   readonly retryAfterSeconds: number;
 }

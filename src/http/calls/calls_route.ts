@@ -10,6 +10,9 @@ import type { RouteHost } from "../route.ts";
 import type { RouteTarget } from "../route_target.ts";
 import type { CallParts } from "./call.ts";
 import { Line } from "./line.ts";
+import { TimeSlices } from "../../node/time_slices.ts";
+import { checkDepth, checkValueCount, mayHaveTooManyValues } from "../json/document.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
 
 const LINES_TYPE: ResponseInit = { headers: { "content-type": "application/x-ndjson" } };
 /** The first line of an open request: nothing holds it back on its way. */
@@ -29,14 +32,28 @@ export async function handleCalls(
   host: RouteHost,
   { query, gate, client }: RouteTarget,
 ): Promise<Response> {
-  parseQuery(query, []);
-  const headers = new RequestHeaders(request.headers);
-  requireJson(headers);
-  const { contentLength } = headers;
-  const exchange = new Exchange({ host, gate: gate!, request, client });
-  if (contentLength === null) return exchange.open();
-  const body = await host.bodies.read(request, contentLength, CALLS_LINE_SIZE_BYTES_MAX);
-  return await exchange.answer(new TextDecoder().decode(body));
+  try {
+    parseQuery(query, []);
+    const headers = new RequestHeaders(request.headers);
+    requireJson(headers);
+    const { contentLength } = headers;
+    const exchange = new Exchange({ host, gate: gate!, request, client });
+    if (contentLength === null) return exchange.open();
+    const body = await host.bodies.read(request, contentLength, CALLS_LINE_SIZE_BYTES_MAX);
+    return await exchange.answer(new TextDecoder().decode(body));
+  } catch (error) {
+    const refusal = error instanceof RequestError ? gate!.countMalformed() : undefined;
+    if (refusal === undefined) throw error;
+    return refusal;
+  }
+}
+
+function checkLineLength(line: string): void {
+  if (line.length <= CALLS_LINE_SIZE_BYTES_MAX) return;
+  throw new RequestError(
+    "value-too-large",
+    `A line of calls exceeds the limit of ${CALLS_LINE_SIZE_BYTES_MAX} bytes`,
+  );
 }
 
 class Exchange {
@@ -64,12 +81,12 @@ class Exchange {
   /** Answers one line; at once, if all of it is decided together. Throws RequestError. */
   answer(line: string): Promise<Response> {
     this.#isLast = true;
-    return new Promise((resolve) => {
-      this.#begin(line, (text, isLast) => {
+    return new Promise((resolve, reject) => {
+      this.#begin(line, new TimeSlices(this.#parts.host.clock), (text, isLast) => {
         if (isLast && this.#out === undefined) return resolve(new Response(text, LINES_TYPE));
         if (this.#out === undefined) resolve(new Response(this.#stream(), LINES_TYPE));
         this.#say(text);
-      });
+      }).catch(reject);
     });
   }
 
@@ -110,6 +127,8 @@ class Exchange {
     this.#stop = () => void reader?.cancel().catch(() => {});
     const forget = this.#parts.host.service.onStopping(this.#stop);
     const decoder = new TextDecoder();
+    const { clock, log } = this.#parts.host;
+    const say = (text: string) => this.#say(text);
     let rest = "";
     try {
       while (reader !== undefined) {
@@ -117,15 +136,24 @@ class Exchange {
         if (this.#isOver) break;
         const { done, value } = await reader.read();
         if (done) break;
-        const lines = (rest + decoder.decode(value, { stream: true })).split("\n");
+        const lines = decoder.decode(value, { stream: true }).split("\n");
+        lines[0] = rest + lines[0];
         rest = lines.pop()!;
-        if (rest.length > CALLS_LINE_SIZE_BYTES_MAX) throw new RequestError("value-too-large", "");
-        for (const line of lines) this.#begin(line, (text) => this.#say(text));
+        const slices = new TimeSlices(clock);
+        for (const line of lines) {
+          if (slices.isOver) await slices.rest();
+          await this.#begin(line, slices, say);
+        }
+        checkLineLength(rest);
       }
-      if (rest !== "") this.#begin(rest, (text) => this.#say(text));
+      if (rest !== "") await this.#begin(rest, new TimeSlices(clock), say);
     } catch (error) {
-      // What the client sends can't be read on; it sees its calls unanswered.
-      if (!(error instanceof RequestError)) errorResponse(error, "POST", this.#parts.host.log);
+      // Nothing after this line is read. The client is told why, and its later calls stay unanswered.
+      const response = errorResponse(error, "POST", log);
+      if (error instanceof RequestError) {
+        this.#parts.gate.countMalformed();
+        say(`{"line":0,"answers":[],"error":${await response.text()}}\n`);
+      }
     }
     forget();
     this.#stop();
@@ -148,18 +176,24 @@ class Exchange {
     return oldest !== undefined && nowMs - oldest.sinceMs > HELD_UP_MS;
   };
 
-  #begin(line: string, write: (text: string, isLast: boolean) => void): void {
+  /** Resolves when all calls of the line have begun. Rejects with RequestError if it is malformed. */
+  async #begin(
+    text: string,
+    slices: TimeSlices,
+    write: (text: string, isLast: boolean) => void,
+  ): Promise<void> {
+    checkLineLength(text);
+    if (mayHaveTooManyValues(text.length)) await checkValueCount(utf8Bytes(text), slices);
     let document: unknown;
     try {
-      document = JSON.parse(line);
+      document = JSON.parse(text);
     } catch (cause) {
       throw new RequestError("invalid-json", `The body is no JSON: ${(cause as Error).message}`);
     }
-    const length = LINE_LENGTH_MIN + line.length;
-    this.#openLength += length;
+    checkDepth(document);
+    const length = LINE_LENGTH_MIN + text.length;
     const open = { sinceMs: this.#parts.host.clock.monotonicMs() };
-    this.#open.add(open);
-    new Line({
+    const line = new Line({
       ...this.#parts,
       isHeldUp: this.#isHeldUp,
       write: (text, isLast) => {
@@ -171,6 +205,14 @@ class Exchange {
         write(text, isLast);
       },
     }, document);
+    this.#openLength += length;
+    this.#open.add(open);
+    while (!this.#isOver && line.beginSome(slices)) {
+      await slices.rest();
+      while (!this.#isOver && this.#length >= UNREAD_LENGTH_MAX) {
+        await new Promise<void>((resolve) => this.#wake = resolve);
+      }
+    }
   }
 
   #say(text: string): void {

@@ -4,6 +4,7 @@
 import { utf8Bytes } from "../../base/bytes.ts";
 import type { RequestOptions } from "../../node/service.ts";
 import type { TimerHandle } from "../../platform/ports.ts";
+import type { TimeSlices } from "../../node/time_slices.ts";
 import { errorResponse, RequestError } from "../problem.ts";
 import { forwardMode } from "../request_headers.ts";
 import { isJson } from "../value_format.ts";
@@ -18,6 +19,8 @@ import { beginKeyCall, type KeyCall } from "./key_call.ts";
 const GATHER_MS_MIN = 2;
 /** Characters of answers that wait for no more. */
 const ANSWER_LENGTH_MAX = 256 * 1024;
+/** The calls that begin in one turn. Their answers are often built in one turn, too. */
+const CALLS_PER_TURN_MAX = 256;
 const SESSION = /^[0-9a-f]{32}$/;
 const METHODS_WITH_BODY: ReadonlySet<string> = new Set(["PUT", "POST"]);
 
@@ -53,12 +56,14 @@ export class Line {
   readonly #forward: RequestOptions["forward"];
   readonly #head: string;
   readonly #begunMs: number;
+  #calls: readonly unknown[];
+  #begunCount = 0;
   #open: number;
   #answers = "";
   #counted: Counted[] = [];
   #timer: TimerHandle | undefined;
 
-  /** Begins the calls of a document. Throws RequestError if it is none. */
+  /** Throws RequestError if the document is not a line of calls. */
   constructor(parts: LineParts, document: unknown) {
     const { line = 0, session = "", forward = null, calls } = (document ?? {}) as LineDocument;
     const isNamed = typeof session === "string" && (session === "" || SESSION.test(session));
@@ -68,13 +73,28 @@ export class Line {
         'It takes {"calls":[CALL…]}, "session" of 32 lower-case hex digits, and "line", a whole number',
       );
     }
+    if (forward !== null && typeof forward !== "string") {
+      throw new RequestError("invalid-body", '"forward" takes "never" or "redirect"');
+    }
     this.#parts = parts;
-    this.#forward = forwardMode(forward as string | null);
+    this.#forward = forwardMode(forward);
     this.#sessionId = session;
     this.#head = `{"line":${line},"answers":[`;
     this.#begunMs = parts.host.clock.monotonicMs();
     this.#open = calls.length;
-    for (let place = 0; place < calls.length; place++) this.#begin(place, calls[place]);
+    this.#calls = calls;
+  }
+
+  /** Begins the next calls, as many as one turn of the event loop takes. Returns whether any are left. */
+  beginSome(slices: TimeSlices): boolean {
+    const calls = this.#calls;
+    const end = Math.min(calls.length, this.#begunCount + CALLS_PER_TURN_MAX);
+    do this.#begin(this.#begunCount, calls[this.#begunCount++]); while (
+      this.#begunCount < end && !slices.isOver
+    );
+    if (this.#begunCount < calls.length) return true;
+    this.#calls = [];
+    return false;
   }
 
   #begin(place: number, given: unknown): void {
@@ -90,7 +110,7 @@ export class Line {
         this.#settle(place, answer);
       }).catch((error) => void this.#take(place, errorResponse(error, call.method, log)));
     } catch (error) {
-      this.#take(place, errorResponse(error, "POST", log));
+      this.#take(place, this.#parts.gate.countMalformed() ?? errorResponse(error, "POST", log));
     }
   }
 

@@ -3,7 +3,7 @@
 
 import { utf8TextOrUndefined } from "../../base/bytes.ts";
 import { parseExactJson } from "../../base/exact_json.ts";
-import { DOCUMENT_LIST_MAX, JSON_DEPTH_MAX } from "../../base/limits.ts";
+import { DOCUMENT_LIST_MAX, JSON_DEPTH_MAX, JSON_VALUES_MAX } from "../../base/limits.ts";
 import { RequestError } from "../problem.ts";
 import type { TimeSlices } from "../../node/time_slices.ts";
 import { JsonFault, JsonScan, type ListPlace } from "./scan.ts";
@@ -83,12 +83,12 @@ export function checkJson(value: Uint8Array): void {
 async function scanned(
   bytes: Uint8Array,
   steps: TimeSlices,
-  look: (lists: readonly ListPlace[]) => void = () => {},
+  look: (scan: JsonScan) => void = () => {},
 ): Promise<JsonScan> {
   const scan = new JsonScan(bytes, JSON_DEPTH_MAX);
   for (let isDone = false; !isDone;) {
     isDone = step(scan, SCAN_BYTES);
-    look(scan.lists);
+    look(scan);
     if (steps.isOver) await steps.rest();
   }
   return scan;
@@ -98,6 +98,35 @@ async function scanned(
 export async function checkJsonInSteps(value: Uint8Array, steps: TimeSlices): Promise<void> {
   textOf(value);
   await scanned(value, steps);
+}
+
+/** Whether JSON of this length may have more than `JSON_VALUES_MAX` values. */
+export function mayHaveTooManyValues(length: number): boolean {
+  return length > 2 * JSON_VALUES_MAX;
+}
+
+/** Checks in steps that JSON has few enough values to be parsed in one step. */
+export async function checkValueCount(
+  bytes: Uint8Array,
+  steps: TimeSlices,
+  countMax = JSON_VALUES_MAX,
+): Promise<void> {
+  await scanned(bytes, steps, ({ valueCount }) => {
+    if (valueCount <= countMax) return;
+    throw new RequestError(
+      "value-too-large",
+      `The JSON exceeds the limit of ${countMax} values: send it in smaller parts`,
+    );
+  });
+}
+
+/** Rejects a parsed value that is nested too deeply. It is cheaper than a scan of the text. */
+export function checkDepth(value: unknown, depth = 0): void {
+  if (typeof value !== "object" || value === null) return;
+  if (depth === JSON_DEPTH_MAX) throw notJson(`it is nested more than ${JSON_DEPTH_MAX} deep`);
+  for (const inner of Array.isArray(value) ? value : Object.values(value)) {
+    checkDepth(inner, depth + 1);
+  }
 }
 
 /** Refuses a document that can't be a list of operations, as soon as that is clear. */
@@ -131,7 +160,7 @@ export async function parseDocument(
 ): Promise<unknown> {
   if (body.length <= JSON_WHOLE_BYTES_MAX) return parseWhole(body);
   const elementBytesMax = ESCAPED_RATIO * valueSizeBytesMax + ELEMENT_EXTRA_BYTES;
-  const { lists } = await scanned(body, steps, (lists) => checkShape(lists, elementBytesMax));
+  const { lists } = await scanned(body, steps, ({ lists }) => checkShape(lists, elementBytesMax));
   const frame = frameOf(body, lists);
   const document = parse(frame);
   const isObject = typeof document === "object" && document !== null && !Array.isArray(document);
@@ -143,7 +172,12 @@ export async function parseDocument(
     const { elements } = lists[member[0]]!;
     const list: unknown[] = [];
     for (let i = 0; i < elements.length; i += 2) {
-      list.push(parse(textOf(body.subarray(elements[i], elements[i + 1]))));
+      const element = body.subarray(elements[i], elements[i + 1]);
+      if (mayHaveTooManyValues(element.length)) {
+        // Each value takes at least two bytes of a stored document.
+        await checkValueCount(element, steps, valueSizeBytesMax / 2 + MEMBERS_MAX);
+      }
+      list.push(parse(textOf(element)));
       if (steps.isOver) await steps.rest();
     }
     members[name] = list;

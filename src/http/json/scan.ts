@@ -63,6 +63,8 @@ export class JsonScan {
   #expect = Expect.Value;
   /** Members so far of the present element of a list. */
   #members = 0;
+  /** The number of values so far, at any depth. */
+  valueCount = 0;
   /** Lists at the first level within an object, in order. */
   readonly lists: ListPlace[] = [];
 
@@ -133,6 +135,7 @@ export class JsonScan {
   }
 
   #value(byte: number): void {
+    this.valueCount++;
     if (this.#isElement) {
       this.lists.at(-1)!.elements.push(this.#at);
       this.#members = 0;

@@ -21,7 +21,12 @@ import {
   PUT_PARAMETERS,
   putIdentity,
 } from "./key_request.ts";
-import { checkJsonInSteps, JSON_WHOLE_BYTES_MAX } from "../json/document.ts";
+import {
+  checkJsonInSteps,
+  checkValueCount,
+  JSON_WHOLE_BYTES_MAX,
+  mayHaveTooManyValues,
+} from "../json/document.ts";
 import type { RouteParts } from "../parts.ts";
 import { errorResponse, failureResponse, RequestError } from "../problem.ts";
 import type { RouteTarget } from "../route_target.ts";
@@ -244,6 +249,9 @@ export class KeyRoutes {
         headers.contentLength,
         sizeBytesMax ?? POST_BODY_SIZE_BYTES_MAX,
       );
+      if (mayHaveTooManyValues(body.length)) {
+        await checkValueCount(body, new TimeSlices(this.#options.clock));
+      }
       const { command, details, hashed } = changeOf(key, condition, body, parameters);
       const identity = { method: "POST", route: `/key${suffix}`, key, details, contentType: "" };
       const idempotency = idempotencyOf(headers, digest, identity, hashed);

@@ -1,0 +1,89 @@
+// The limits on one line of POST /calls, and on the JSON that other routes parse in one step.
+
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { createApp } from "../../src/http/app.ts";
+import { DenoClock, DenoRandom, NodeDigest } from "../../src/platform/deno/mod.ts";
+import { Api, rawRequest, readAnswer } from "./harness.ts";
+
+const CALL = '["GET","/key/a",1000]';
+
+function nested(levels: number): string {
+  return "[".repeat(levels) + "]".repeat(levels);
+}
+
+function post(api: Api, path: string, text: string, headers = {}) {
+  const body = new TextEncoder().encode(text);
+  return api.call("POST", path, {
+    headers: { "content-type": "application/json", "content-length": `${body.length}`, ...headers },
+    body,
+  });
+}
+
+Deno.test("deeply nested JSON is 400 wherever it stands in a line", async () => {
+  const api = new Api();
+  for (const levels of [600, 20_000, 300_000]) {
+    for (const member of ["forward", "line", "unknown"]) {
+      const answer = await post(api, "/calls", `{"${member}":${nested(levels)},"calls":[${CALL}]}`);
+      assertEquals([answer.status, answer.json.code], [400, "invalid-json"]);
+    }
+  }
+  const answer = await post(api, "/calls", `{"forward":{"toString":1},"calls":[${CALL}]}`);
+  assertEquals(answer.status, 400);
+});
+
+Deno.test("JSON with too many values is rejected before it is parsed", async () => {
+  const api = new Api();
+  const zeros = (count: number) => `[${"0,".repeat(count)}0]`;
+  const items = { "content-type": "application/x-redis-list+json", "if-none-match": "*" };
+  for (
+    const answer of [
+      await post(api, "/calls", `{"calls":${zeros(300_000)}}`),
+      await post(api, "/key/a/items", zeros(300_000), items),
+      await post(api, "/txn", `{"then":[{"op":"put","key":"a","json":${zeros(600_000)}}]}`),
+    ]
+  ) {
+    assertEquals(answer.status, 413);
+    assertStringIncludes(answer.json.detail, "exceeds the limit of");
+  }
+});
+
+Deno.test("a long line yields to the event loop, and each of its calls is answered", async () => {
+  const api = new Api();
+  const clock = new DenoClock();
+  const app = createApp(api.node, {
+    clock,
+    digest: new NodeDigest(),
+    log: api.log,
+    requestTimeoutMs: 5000,
+    bodyIdleMs: 5000,
+    random: new DenoRandom(),
+  });
+  api.call = async (...given) => await readAnswer(await app.fetch(rawRequest(...given)));
+  const reads = api.node.read.bind(api.node);
+  let [begun, begunInFirstTurn] = [0, 0];
+  api.node.read = (...given) => {
+    if (begun++ === 0) clock.defer(() => begunInFirstTurn = begun);
+    return reads(...given);
+  };
+  const answer = await post(api, "/calls", `{"calls":[${Array(1000).fill(CALL)}]}`);
+  const answers = answer.text.trimEnd().split("\n").flatMap((line) => JSON.parse(line).answers);
+  assertEquals(new Set(answers.map(([place]) => place)).size, 1000);
+  assert(begunInFirstTurn > 0 && begunInFirstTurn <= 256, `${begunInFirstTurn}`);
+});
+
+Deno.test("an open request that ends for a bad line says why", async () => {
+  const api = new Api();
+  for (
+    const [line, code] of [
+      [`{"calls":[["GET","/key/${"x".repeat(5 << 20)}",1000]]}`, "value-too-large"],
+      [`{"calls":${nested(1000)}}`, "invalid-json"],
+      ['{"calls":[]}', "invalid-body"],
+    ]
+  ) {
+    const answer = await api.call("POST", "/calls", {
+      headers: { "content-type": "application/json" },
+      body: ReadableStream.from([new TextEncoder().encode(`${line}\n`)]),
+    });
+    assertEquals(JSON.parse(answer.text.trimEnd().split("\n").at(-1)!).error.code, code);
+  }
+});

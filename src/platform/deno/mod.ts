@@ -34,6 +34,9 @@ const EXIT_FATAL = 70;
 /** The same, and starting it again does not help before its operator has done what the log says. */
 const EXIT_FINAL = 78;
 
+/** What Redis itself tells a client beyond its limit. */
+const REDIS_REJECTION = new TextEncoder().encode("-ERR max number of clients reached\r\n");
+
 interface DenoPlatformOptions {
   readonly dataDir: string;
   readonly logLevel: LogLevel;
@@ -47,12 +50,18 @@ export function createDenoPlatform(options: DenoPlatformOptions): Platform {
   const log = new DenoLog(options.logLevel, { node: options.name });
   const { tls, dataDir } = options;
   const spare = new SpareFiles(dataDir);
+  const peers = { admits: () => spare.admitsPeer() };
+  const clients = { admits: () => spare.admitsClient(), rejection: REDIS_REJECTION };
   return {
     clock: new DenoClock(),
     random: new DenoRandom(),
     disk: new DenoDisk(dataDir, spare),
-    network: tls?.current.ca === undefined ? new DenoNetwork() : new TlsNetwork(tls, log),
-    clients: tls === undefined ? new DenoNetwork() : new TlsNetwork(tls, log, "clients"),
+    network: tls?.current.ca === undefined
+      ? new DenoNetwork(peers)
+      : new TlsNetwork(tls, log, "peers", peers),
+    clients: tls === undefined
+      ? new DenoNetwork(clients)
+      : new TlsNetwork(tls, log, "clients", clients),
     http: new DenoHttpServer(tls, log, spare),
     log,
     digest: new NodeDigest(),

@@ -1,6 +1,7 @@
 // Network over Deno.listen and Deno.connect.
 
 import type { Address, Connection, Listener, Network } from "../ports.ts";
+import type { ConnectionLimit } from "./spare_files.ts";
 
 /** Splits `host:port`, brackets of IPv6 hosts removed; undefined if malformed. */
 export function parseAddress(address: Address): { hostname: string; port: number } | undefined {
@@ -54,6 +55,12 @@ class DenoConnection implements Connection {
 
 /** TCP of this machine. */
 export class DenoNetwork implements Network {
+  readonly #limit: ConnectionLimit | undefined;
+
+  constructor(limit?: ConnectionLimit) {
+    this.#limit = limit;
+  }
+
   // Binding is synchronous here; the port allows for platforms where it is not.
   listen(address: Address, onConnection: (connection: Connection) => void): Promise<Listener> {
     let listener: Deno.TcpListener;
@@ -72,6 +79,13 @@ export class DenoNetwork implements Network {
           if (cause instanceof Deno.errors.BadResource) return; // closed
           if (cause instanceof Deno.errors.Interrupted) return;
           await new Promise((resolve) => setTimeout(resolve, 50)); // out of file descriptors
+          continue;
+        }
+        if (this.#limit?.admits() === false) {
+          // The socket's buffer is empty, so this write does not wait for the other side.
+          const { rejection } = this.#limit;
+          if (rejection !== undefined) await accepted.write(rejection).catch(() => {});
+          accepted.close();
           continue;
         }
         try {

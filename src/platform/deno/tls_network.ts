@@ -5,6 +5,7 @@
 import { connect, createServer, type Server, type TLSSocket } from "node:tls";
 import type { Address, Connection, Listener, Log, Network } from "../ports.ts";
 import { formatAddress, targetOf } from "./network.ts";
+import type { ConnectionLimit } from "./spare_files.ts";
 import { oneAtATime, type TlsSource } from "./tls_material.ts";
 
 /** Received bytes that may wait for a reader before the socket is paused. */
@@ -78,8 +79,15 @@ export class TlsNetwork implements Network {
   readonly #source: TlsSource;
   readonly #log: Log;
   readonly #audience: TlsAudience;
+  readonly #limit: ConnectionLimit | undefined;
 
-  constructor(source: TlsSource, log: Log, audience: TlsAudience = "peers") {
+  constructor(
+    source: TlsSource,
+    log: Log,
+    audience: TlsAudience = "peers",
+    limit?: ConnectionLimit,
+  ) {
+    this.#limit = limit;
     this.#source = source;
     this.#log = log;
     this.#audience = audience;
@@ -132,6 +140,10 @@ export class TlsNetwork implements Network {
       ? { cert, key }
       : { cert, key, ca, requestCert: true, rejectUnauthorized: true };
     const server = createServer(options, (socket) => onConnection(new TlsConnection(socket)));
+    // Before the handshake: a connection that never completes it holds a descriptor, too.
+    server.on("connection", (socket) => {
+      if (this.#limit?.admits() === false) socket.destroy();
+    });
     server.on("tlsClientError", (error: Error, socket: TLSSocket) => {
       const level = this.#audience === "peers" ? "warn" : "debug";
       this.#log.log(level, `${this.#who} connection refused`, {

@@ -1,0 +1,215 @@
+// Sends every Redis command and every HTTP route its most expensive inputs, and lists the longest
+// event-loop stalls in CPU time. Fails if a node dies, a leader changes, or a stall is too long.
+//
+//   deno task bench:stalls [--nodes 3] [--partitions 1] [--all] [NAME_REGEXP]
+//
+// An input with a size starts at the largest size that fits a request. The size is lowered while
+// the node rejects the request for a limit; rejected attempts count, too.
+
+import { parseArgs } from "node:util";
+import { clusterView, peakResidentBytes, TestCluster } from "../../test/support/cluster.ts";
+import { type HttpInput, httpInputs } from "./stalls/http_inputs.ts";
+import { send } from "./stalls/redis_client.ts";
+import { expand, FIXTURES, fixturesOf, largestSize, redisInputs } from "./stalls/redis_inputs.ts";
+import { printTable, writeJson } from "./support/report.ts";
+
+const STALL_MS_MAX = 100;
+/** The factors by which a size is lowered until it is accepted, and then raised again. */
+const SHRINK_FACTOR = 0.25;
+const REFINEMENTS = 2;
+/** Redis errors that a smaller request may avoid. */
+const LIMIT_ERROR = /limit|may |too (?:long|much|many|large)|out of range|EXECABORT/;
+/** Commands that remove what their fixtures hold. */
+const DESTRUCTIVE =
+  /^(?:b?[lrz]m?pop|spop|smove|[hx]?del|getdel|unlink|[lsz]rem|[lx]trim|xack|xadd|rename|flush|xgroup|append|set(?:nx)?$|[sz]add|[lr]push|hsetnx|linsert|getset|DELETE)/;
+const STREAM_MS = 1000;
+const DEADLINE_MS = 40_000;
+
+interface Row {
+  readonly name: string;
+  readonly input: string;
+  /** The size at which the longest stall occurred. */
+  readonly size: number;
+  readonly stallMs: number;
+  /** The largest size that the node accepted, or the last error. */
+  readonly accepted: number | string;
+}
+
+/** Sends an input of one size. Resolves with the error, and whether a smaller size may help. */
+type Attempt = (size: number) => Promise<{ error?: string; isLimit: boolean }>;
+
+const { values: options, positionals: [filter = ""] } = parseArgs({
+  args: Deno.args,
+  allowPositionals: true,
+  options: {
+    nodes: { type: "string", default: "3" },
+    partitions: { type: "string", default: "1" },
+    all: { type: "boolean", default: false },
+  },
+});
+const selected = <T>(inputs: Map<string, T>) =>
+  [...inputs].filter(([name]) => new RegExp(filter).test(name));
+const [commands, routes] = [selected(redisInputs()), selected(httpInputs())];
+
+await using cluster = TestCluster.start({
+  nodes: Number(options.nodes),
+  partitions: Number(options.partitions),
+  redis: true,
+  flags: ["--memory-max", "512M"],
+  main: [decodeURIComponent(new URL("stalls/probed_node.ts", import.meta.url).pathname)],
+});
+await cluster.ready();
+const node = await cluster.leader();
+const failures: string[] = [];
+const rows: Row[] = [];
+const loaded = new Set<string>();
+let leaders = await currentLeaders();
+
+async function currentLeaders(): Promise<string> {
+  for (let attempt = 0; attempt < 30; attempt++) {
+    const views = await Promise.all(cluster.nodes.map(({ http }) => clusterView(http)));
+    if (views.every((view) => view !== undefined)) {
+      return views[0].partitions.map(({ partition, term }) => `${partition}:${term}`).join();
+    }
+    await new Promise((resolve) => setTimeout(resolve, 200));
+  }
+  const logs = cluster.nodes.map(({ logFile }) => Deno.readTextFileSync(logFile).slice(-1000));
+  throw new Error(`A node died after ${JSON.stringify(rows.at(-1))}:\n${logs.join("\n")}`);
+}
+
+/** Returns the longest stall of any node since the last call. */
+async function takeStallMs(): Promise<number> {
+  // A round trip to each node, and a pause in which the probes' timers run.
+  await Promise.all(cluster.nodes.map(({ redis }) => send(redis.plain, [])));
+  await new Promise((resolve) => setTimeout(resolve, 5));
+  return Math.max(...cluster.nodes.flatMap(({ dataDir }) => {
+    const stalls = Deno.readTextFileSync(`${dataDir}.stalls`).split("\n").map(Number);
+    Deno.truncateSync(`${dataDir}.stalls`);
+    return stalls;
+  }));
+}
+
+function keyOf(fixture: string): string {
+  return `@${fixture}`;
+}
+
+/** Removes the output of earlier inputs, and loads the fixtures that are missing. */
+async function prepare(fixtures: readonly string[]): Promise<void> {
+  await send(node.redis.plain, [["DEL", "out"]]);
+  for (const name of fixtures.filter((name) => !loaded.has(name))) {
+    const { load, size, batch, finish } = FIXTURES[name];
+    const run = async (template: string, offset = 0) => {
+      const requests = expand(template.replaceAll("@", keyOf(name)), batch, offset);
+      const { error } = await send(node.redis.plain, requests);
+      if (error !== undefined) throw new Error(`Cannot load fixture ${name}: ${error}`);
+    };
+    await run("DEL @");
+    for (let offset = 0; offset < size; offset += batch) await run(load, offset);
+    if (finish !== undefined) await run(finish);
+    loaded.add(name);
+  }
+  await takeStallMs();
+}
+
+async function withDeadline<T>(work: Promise<T>, what: string): Promise<T> {
+  const late = Promise.withResolvers<never>();
+  const timer = setTimeout(() => late.reject(new Error(`No reply to ${what}`)), DEADLINE_MS);
+  try {
+    return await Promise.race([work, late.promise]);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/** Finds the largest size that the node accepts, and records the longest stall on the way. */
+async function measure(
+  name: string,
+  input: string,
+  fixtures: readonly string[],
+  largest: number,
+  attempt: Attempt,
+): Promise<void> {
+  const row = {
+    name,
+    input: input.slice(0, 60),
+    size: largest,
+    stallMs: 0,
+    accepted: "" as number | string,
+  };
+  rows.push(row);
+  let [low, high] = [0, largest];
+  for (let size = largest, refinements = 0; size > low && refinements <= REFINEMENTS;) {
+    await prepare(fixtures);
+    const { error, isLimit } = await withDeadline(attempt(size), `${name} ${row.input}`);
+    const stallMs = await takeStallMs();
+    if (stallMs > row.stallMs) Object.assign(row, { size, stallMs });
+    if (error === undefined && DESTRUCTIVE.test(name)) {
+      for (const fixture of name.startsWith("flush") ? [...loaded] : fixtures) {
+        loaded.delete(fixture);
+      }
+    }
+    if (low === 0 || error === undefined) row.accepted = error?.slice(0, 50) ?? size;
+    if (isLimit) high = size;
+    else if (error !== undefined) break;
+    else low = size;
+    if (low > 0) refinements++;
+    size = Math.floor(low > 0 ? Math.sqrt(low * high) : high * SHRINK_FACTOR);
+  }
+  const now = await currentLeaders();
+  if (now !== leaders) failures.push(`${name} ${row.input}: an election took place`);
+  leaders = now;
+  if (row.stallMs >= STALL_MS_MAX) failures.push(`${name} ${row.input}: ${row.stallMs} ms`);
+  if (options.all) console.log(Object.values(row).join(" | "));
+}
+
+async function request(method: string, input: HttpInput, size: number): ReturnType<Attempt> {
+  const response = await fetch(`http://${node.http}${input.target}`, {
+    method,
+    body: input.body?.(size),
+    headers: {
+      "content-type": "application/json",
+      "pontoon-timeout-ms": "60000",
+      ...input.headers,
+    },
+  });
+  if (!response.ok) {
+    const error = `${response.status} ${(await response.text()).match(/"detail":"(.*)/)?.[1]}`;
+    if (response.status === 500) failures.push(`${method} ${input.label}: ${error}`);
+    return { error, isLimit: response.status === 400 || response.status === 413 };
+  }
+  const isEndless = /watch|events|changes/.test(input.target);
+  const signal = isEndless ? AbortSignal.timeout(STREAM_MS) : undefined;
+  await response.body?.pipeTo(new WritableStream(), { signal }).catch(() => {});
+  return { isLimit: false };
+}
+
+// Inputs that remove data go last, so that fixtures are loaded as rarely as possible.
+for (const isDestructive of [false, true]) {
+  for (const [name, inputs] of routes) {
+    if (DESTRUCTIVE.test(name) !== isDestructive) continue;
+    for (const input of inputs) {
+      const attempt = (size: number) => request(name.split(" ")[0], input, size);
+      await measure(name, input.label, input.fixtures ?? [], input.largestSize ?? 1, attempt);
+    }
+  }
+  for (const [name, templates] of commands) {
+    if (DESTRUCTIVE.test(name) !== isDestructive) continue;
+    for (const template of templates) {
+      await measure(name, template, fixturesOf(template), largestSize(template), async (size) => {
+        const { error } = await send(node.redis.plain, expand(template, size));
+        return { error, isLimit: LIMIT_ERROR.test(error ?? "") };
+      });
+    }
+  }
+}
+
+const longest = rows.toSorted((a, b) => b.stallMs - a.stallMs);
+printTable(longest.slice(0, 10).map((row) => ({ ...row })));
+const peakBytes = Math.max(...cluster.nodes.map(({ process }) => peakResidentBytes(process!.pid)));
+console.log(
+  `${rows.length} inputs of ${commands.length} commands and ${routes.length} routes; ` +
+    `peak resident memory ${Math.round(peakBytes / 2 ** 20)} MiB`,
+);
+writeJson("stalls", longest);
+for (const failure of failures) console.error(`FAILED ${failure}`);
+if (failures.length > 0) Deno.exitCode = 1;

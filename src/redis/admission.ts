@@ -104,8 +104,9 @@ export function admit(
 }
 
 /** Counts a malformed request against the client's rate. Throws CommandError if that is used up. */
-export function countMalformed(client: Client, access: Access): void {
-  if (!isProven(client, access) || client.principal === undefined) return;
+export function countMalformed(client: Client, server: Server): void {
+  const { access } = server;
+  if (!isProven(client, server) || client.principal === undefined) return;
   const refusal = access.begin(client.principal);
   if (refusal !== undefined) throw new CommandError(`TRYAGAIN ${refusal}`);
   access.end(client.principal);

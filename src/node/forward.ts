@@ -36,6 +36,7 @@ export const enum RequestKind {
   Moment = 17,
   JointPage = 18,
   Errand = 19,
+  ReleaseMoment = 20,
 }
 
 /** To a partition's leader. */
@@ -53,6 +54,10 @@ export function encodeReadRequest(partition: PartitionId, key: string): Uint8Arr
 
 export function encodeItemsRequest(partition: PartitionId, query: ItemsQuery): Uint8Array {
   return encodeRequest(RequestKind.Items, partition, utf8Bytes(JSON.stringify(query)));
+}
+
+export function encodeReleaseRequest(moment: string): Uint8Array<ArrayBuffer> {
+  return new BytesWriter(moment.length + 1).u8(RequestKind.ReleaseMoment).latin1(moment).view();
 }
 
 export function encodeMomentRequest(partition: PartitionId, look: MomentLook): Uint8Array {
@@ -116,7 +121,7 @@ export function encodeReportRequest(boots: number, change: number): Uint8Array<A
 export function openRequest(body: Uint8Array): { kind: RequestKind; reader: BytesReader } {
   const reader = new BytesReader(body);
   const kind = reader.u8();
-  if (kind < RequestKind.Write || kind > RequestKind.Errand) {
+  if (kind < RequestKind.Write || kind > RequestKind.ReleaseMoment) {
     throw new CodecError(`peer request of unknown kind ${kind}`);
   }
   return { kind, reader };

@@ -209,6 +209,12 @@ const PEER_REQUESTS: Readonly<
   /** Partition u32, a MomentLook as JSON. The partition's leader holds up writes, or tells whether any has come since. */
   [RequestKind.Moment]: (request) => request.readHere("look for a moment", MOMENT),
 
+  /** A snapshot's name. Any member unpins its views of that snapshot. */
+  [RequestKind.ReleaseMoment]: ({ parts, reader }) => {
+    parts.hosting.moments.release(reader.latin1(reader.remaining));
+    return encodePlainAnswer({ ok: true });
+  },
+
   /** Partition u32, a request of one door to another. That of the partition's leader does it. */
   [RequestKind.Errand]: async (request) => {
     const partition = request.reader.u32();

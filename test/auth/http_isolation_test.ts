@@ -57,6 +57,7 @@ const WITH_KEYS: readonly Case[] = [
   ["GET", "/keys"],
   ["GET", "/keys?countOnly"],
   ["GET", `/keys?prefix=${PREFIX}&moment=new`],
+  ["DELETE", "/keys/moment?moment=$MOMENT"],
   ["GET", "/keys?start=own/"],
   ["GET", "/keys?end=own0&reverse"],
   ["DELETE", `/keys?prefix=${PREFIX}`],
@@ -145,10 +146,11 @@ async function openWorld() {
   await seed("POST", "/lock", { name: "v", value: "SECRET" });
   await seed("POST", "/election", { name: "v", value: "SECRET" });
   await seed("POST", "/kv/v/atomic_write", DENO_KV.set("SECRET"));
+  const { moment } = JSON.parse(await seed("GET", "/keys?moment=new&limit=1"));
   const stream = await node.fetch("owner", "GET", "/watch?prefix=quiet/&name=first");
 
   const send = async (token: string, [method, target, body]: Case, skipsAdmission = false) => {
-    const url = target.replace("$CURSOR", watchCursor)
+    const url = target.replace("$CURSOR", watchCursor).replace("$MOMENT", moment)
       .replace("$STREAM", stream.headers.get("pontoon-stream")!);
     const response = await node.fetch(token, method, url, body, { skipsAdmission });
     const isEndless = /watch|events/.test(target) && !target.includes("until");
@@ -160,8 +162,9 @@ async function openWorld() {
   const state = async () => {
     const { changes, moves, handOvers, zones, raises, copies, abandoned } = node.redis.node;
     const administered = [changes, moves, handOvers, zones, raises, copies, abandoned];
+    const isPinned = node.redis.node.moments.pinned.includes(moment);
     const watchers = /^pontoon_watchers.*/m.exec(await seed("GET", "/metrics"))![0];
-    return `${await node.dump()} ${JSON.stringify(administered)} ${watchers}`;
+    return `${await node.dump()} ${JSON.stringify(administered)} ${watchers} ${isPinned}`;
   };
   const close = async () => {
     await stream.body!.cancel();

@@ -146,6 +146,8 @@ const CALLS: readonly Call[] = [
     status: 200,
   },
   { method: "DELETE", path: "/keys", target: "/keys", status: 400 },
+  { method: "DELETE", path: "/keys/moment", target: "/keys/moment?moment=gone", status: 200 },
+  { method: "DELETE", path: "/keys/moment", target: "/keys/moment", status: 400 },
   get("/watch", 400),
   get(
     "/watch",

@@ -1,8 +1,9 @@
 // States that are kept for readers of one moment: they do not change, there are a few, and none stays for ever.
 
 import { assertEquals } from "@std/assert";
-import { MOMENTS_KEPT_MAX } from "../../src/base/limits.ts";
+import { MOMENTS_KEPT_MAX, MOMENTS_PER_TOKEN_MAX } from "../../src/base/limits.ts";
 import { KeptMoments } from "../../src/node/hosting/kept_moments.ts";
+import { formatMomentName } from "../../src/node/moment_name.ts";
 import { Scheduler } from "../sim/clock.ts";
 import { Driver } from "../store/support.ts";
 
@@ -49,4 +50,44 @@ Deno.test("a moment that is not read goes, soon if it never was", async () => {
   assertEquals([moments.get("a", 1) !== undefined, moments.get("b", 1)], [true, undefined]);
   await scheduler.runFor(400_000);
   assertEquals(moments.get("a", 1), undefined);
+});
+
+const ADA = "a".repeat(16);
+const BOB = "b".repeat(16);
+
+/** Keeps, proves and reads `count` snapshots of an owner, and returns the names that were admitted. */
+function keepMany(moments: KeptMoments, driver: Driver, id: string, count: number, owner?: string) {
+  return Array.from({ length: count }, (_, i) => formatMomentName(`${id}${i}`, owner)).filter(
+    (name) => {
+      moments.keep(name, 1, driver.store, AT);
+      moments.prove(name, 1);
+      return moments.get(name, 1) !== undefined;
+    },
+  );
+}
+
+Deno.test("a new snapshot evicts the released snapshot that was read least recently", () => {
+  const { driver, moments } = rig();
+  const names = keepMany(moments, driver, "m", MOMENTS_KEPT_MAX);
+  moments.release(names[1]);
+  moments.release(names[2]);
+  moments.get(names[1], 1);
+  assertEquals(keepMany(moments, driver, "new", 1).length, 1);
+  assertEquals(names.filter((name) => moments.get(name, 1) === undefined), [names[2]]);
+  assertEquals(keepMany(moments, driver, "more", 2).length, 1);
+});
+
+Deno.test("one token can neither use up a node's snapshots nor evict those of another token", () => {
+  const { driver, moments } = rig();
+  const adas = keepMany(moments, driver, "a", MOMENTS_KEPT_MAX, ADA);
+  assertEquals(adas.length, MOMENTS_PER_TOKEN_MAX);
+  const bobs = keepMany(moments, driver, "b", MOMENTS_PER_TOKEN_MAX, BOB);
+  assertEquals(bobs.length, MOMENTS_PER_TOKEN_MAX);
+  for (const name of bobs) moments.release(name);
+  assertEquals(keepMany(moments, driver, "full", 1, ADA), []);
+  moments.release(adas[0]);
+  for (let i = 0; i < 2 * MOMENTS_KEPT_MAX; i++) {
+    moments.release(keepMany(moments, driver, `churn${i}-`, 1, ADA)[0]);
+  }
+  assertEquals(bobs.filter((name) => moments.get(name, 1) === undefined), []);
 });

@@ -71,3 +71,23 @@ Deno.test("a partition without a leader, or a node that does not know how, is an
   assert(!Array.isArray(older));
   assertEquals([older.code, looks.length], ["feature-level", 0]);
 });
+
+Deno.test("each failed attempt at a snapshot releases the views that it took", async () => {
+  const attempts = new Set<string>();
+  const released: string[] = [];
+  const moments = new Moments({
+    clock: { monotonicMs: () => 0, setTimer: (_, callback) => void queueMicrotask(callback) },
+    random: { float: () => 0.5 },
+    nodeId: "a",
+    bootNonce: 1,
+    service: { levelOf: () => Level.Moments, releaseMoment: (name) => released.push(name) },
+    router: {
+      read: (_kind, partition, { id }) => {
+        const isStill = attempts.add(id).size > 2 || partition === 1;
+        return Promise.resolve({ ok: true, appliedIndex: 1, timeMs: 5, isStill });
+      },
+    },
+  });
+  const found = await moments.find([1, 2], true, { forward: "forward", timeoutMs: 2000 });
+  assertEquals([...released, found.id], [...attempts]);
+});

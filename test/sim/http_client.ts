@@ -21,7 +21,7 @@ interface Leaving {
 /** How one attempt ended. `none`: surely without effect. */
 export type Attempt =
   | { readonly kind: "decided"; readonly answer: Answer }
-  | { readonly kind: "none"; readonly reason: string }
+  | { readonly kind: "none"; readonly reason: string; readonly body?: string }
   | { readonly kind: "unknown"; readonly reason: string };
 
 export interface HttpCall {
@@ -216,7 +216,7 @@ async function serve(
   const body = await (leaving === undefined ? response.text() : textOf(response, leaving));
   const { status, headers } = response;
   // 503, 429: surely without effect. 504 and 500: unknown.
-  if (status === 503 || status === 429) return { kind: "none", reason: String(status) };
+  if (status === 503 || status === 429) return { kind: "none", reason: String(status), body };
   if (status === 504 || status === 500) return { kind: "unknown", reason: String(status) };
   return { kind: "decided", answer: { status, headers, body } };
 }

@@ -2,6 +2,7 @@
 // moves between partitions, and nothing in it rests on what is not.
 
 import { assert, assertEquals } from "@std/assert";
+import { MOMENTS_KEPT_MAX } from "../../src/base/limits.ts";
 import { WHOLE_REVISION } from "../../src/store/mod.ts";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
 import type { SimNode } from "./sim_node.ts";
@@ -161,5 +162,25 @@ Deno.test("a list of one moment goes on when other nodes lead", async () => {
     }
     assertEquals(found.map(({ key }: { key: string }) => key), keys);
     assertEquals(new Set(found.map(({ value }: { value: string }) => value)), new Set(["then"]));
+  });
+});
+
+Deno.test("finished and released snapshot scans free their place on every leader", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 4 }, async (cluster) => {
+    const operations = ["a", "b"].map((key) => ({ op: "put", key, value: "v" }));
+    assertEquals((await cluster.post(cluster.nodes[0], "/batch", { operations })).status, 200);
+    const call = async (i: number, path: string, method = "GET") => {
+      const response = await cluster.fetch(cluster.nodes[i % 3], path, { method });
+      assertEquals(response.status, 200, `${method} ${path} in round ${i}`);
+      return await response.json();
+    };
+    const open = await call(0, "/keys?moment=new&limit=1");
+    for (let i = 0; i < 2 * (MOMENTS_KEPT_MAX + 1); i++) {
+      const { moment, cursor } = await call(i, "/keys?moment=new&limit=1");
+      if (i % 2 === 0) await call(i + 1, `/keys?moment=${moment}&cursor=${cursor}`);
+      else await call(i + 1, `/keys/moment?moment=${moment}`, "DELETE");
+    }
+    const { keys } = await call(0, `/keys?moment=${open.moment}&cursor=${open.cursor}`);
+    assertEquals(keys.length, 1, "an unfinished scan keeps its snapshot");
   });
 });

@@ -78,11 +78,19 @@ export class Spreaders {
       this.#events.push({ type: "invoke", process, value: steps as never });
       const node = random.pick(this.#host.nodes.filter(({ retired }) => !retired));
       const result = await this.#http.send(node, call);
+      // Each list is a single page, so only leaked snapshots can fill a node's limit.
+      if (result.kind === "none" && result.body?.includes("too many snapshot scans")) {
+        throw new Error(`finished snapshot scans were not released: ${result.body}`);
+      }
       if (result.kind !== "decided" || result.answer.status !== 200) {
         this.#events.push({ type: "fail", process });
         continue;
       }
-      const { keys } = JSON.parse(result.answer.body);
+      const { keys, moment } = JSON.parse(result.answer.body);
+      // Other nodes may miss the release under faults, but the node that served the scan cannot.
+      if (node.life?.running?.node.hosting?.moments.pinned.includes(moment)) {
+        throw new Error(`the finished snapshot scan ${moment} was not released on ${node.name}`);
+      }
       const found = new Map<string, string>(
         keys.map(({ key, value }: { key: string; value: string }) => [key, value]),
       );

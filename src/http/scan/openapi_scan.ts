@@ -124,4 +124,21 @@ const clear: RouteDescription = {
   },
 };
 
-export const scanDescriptions = { scan, clear };
+const release: RouteDescription = {
+  description:
+    "Releases the snapshot of a scan that will not be read to its end, so that it stops counting " +
+    "against the limit of open snapshots. A scan that reaches its end releases its snapshot itself.",
+  request: {
+    query: z.object({ moment: z.string().openapi({ description: "The `moment` of a page." }) }),
+  },
+  responses: {
+    200: {
+      description: "The snapshot is released, or was already gone.",
+      content: { "application/json": { schema: z.object({ released: z.literal(true) }) } },
+    },
+    400: problemResponse("The request is malformed."),
+    403: problemResponse("Another token created the snapshot."),
+  },
+};
+
+export const scanDescriptions = { scan, clear, release };

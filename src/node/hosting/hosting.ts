@@ -27,6 +27,7 @@ import type { Hosted, HostedData, HostedMeta } from "./group.ts";
 import { NO_SNAPSHOT, SharedGroupSnapshots } from "../../replica/group_files.ts";
 import type { RecoveredReplica } from "./recovered_replica.ts";
 import { hasLostAcknowledged } from "./lost_log.ts";
+import { KeptMoments } from "./kept_moments.ts";
 import { LostRecords } from "./lost_records.ts";
 import { ReplicaOpener } from "./replica_opener.ts";
 import { SnapshotTransfers } from "./snapshot_transfers.ts";
@@ -52,6 +53,8 @@ interface HostingParts {
 export class Hosting {
   /** Sends the replicas' snapshots to other nodes, and receives theirs. */
   readonly snapshotTransfers: SnapshotTransfers;
+  /** The views that snapshot scans read on this node. */
+  readonly moments: KeptMoments;
   readonly #parts: HostingParts;
   readonly #opener: ReplicaOpener;
   /** The genesis record, if this is one of the first nodes. */
@@ -70,8 +73,14 @@ export class Hosting {
     const { clock, log } = parts.platform;
     const { store, transport } = parts;
     this.snapshotTransfers = new SnapshotTransfers({ clock, log, store, transport, hosting: this });
-    const { snapshotTransfers } = this;
-    this.#opener = new ReplicaOpener({ ...parts, snapshotTransfers, groups: this.#hosted });
+    this.moments = new KeptMoments(clock);
+    const { snapshotTransfers, moments } = this;
+    this.#opener = new ReplicaOpener({
+      ...parts,
+      snapshotTransfers,
+      moments,
+      groups: this.#hosted,
+    });
     this.#lost = new LostRecords(parts.mayHaveLostGroups);
   }
 

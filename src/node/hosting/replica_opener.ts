@@ -37,7 +37,7 @@ import type { Topology } from "../topology.ts";
 import type { Companions } from "./companions.ts";
 import { type Admission, DataPartition } from "./data_partition.ts";
 import type { Hosted } from "./group.ts";
-import { KeptMoments } from "./kept_moments.ts";
+import type { KeptMoments } from "./kept_moments.ts";
 import { SharedGroupLog, SharedGroupSnapshots } from "../../replica/group_files.ts";
 import type { RecoveredReplica } from "./recovered_replica.ts";
 import { patienceOf } from "../patience.ts";
@@ -59,6 +59,7 @@ interface ReplicaOpenerParts {
   readonly refusal: Admission;
   readonly isMemoryShort: () => boolean;
   readonly observer: ReplicaObserver;
+  readonly moments: KeptMoments;
   /** The replicas on this node. */
   readonly groups: ReadonlyMap<PartitionId, Hosted>;
 }
@@ -70,7 +71,6 @@ export class ReplicaOpener {
   readonly #proposalRounds: ProposalRounds;
   readonly #readRounds: ReadRounds;
   readonly #notices: NoticeBoard;
-  readonly #moments: KeptMoments;
 
   constructor(parts: ReplicaOpenerParts) {
     this.#parts = parts;
@@ -79,7 +79,6 @@ export class ReplicaOpener {
     this.#proposalRounds = new ProposalRounds(clock);
     this.#readRounds = new ReadRounds(clock);
     this.#notices = new NoticeBoard(clock, () => this.#proposalRounds.hasQueued);
-    this.#moments = new KeptMoments(clock);
   }
 
   /** `genesis`: the record of it, if this is one of the first nodes. */
@@ -117,7 +116,7 @@ export class ReplicaOpener {
       platform.clock,
       levelAllowed,
       refusal,
-      this.#moments,
+      this.#parts.moments,
     );
     return { kind: "data", ...base, replica, machine, data };
   }

@@ -7,6 +7,7 @@ import { Level } from "../../base/levels.ts";
 import { STANDSTILL_MS_MAX } from "../../base/limits.ts";
 import type { Clock, Random } from "../../platform/ports.ts";
 import { aboveLevel, failure } from "../failure.ts";
+import { formatMomentName } from "../moment_name.ts";
 import type {
   Failure,
   MomentAnswer,
@@ -23,7 +24,7 @@ export interface MomentParts {
   readonly random: Pick<Random, "float">;
   readonly nodeId: NodeId;
   readonly bootNonce: number;
-  readonly service: Pick<NodeService, "levelOf">;
+  readonly service: Pick<NodeService, "levelOf" | "releaseMoment">;
   readonly router: Pick<Router, "read">;
 }
 
@@ -45,14 +46,17 @@ export class Moments {
     partitions: readonly PartitionId[],
     keeps: boolean,
     { timeoutMs }: RequestOptions,
+    owner?: string,
   ): Promise<MomentAnswer | Failure> {
     const { clock, nodeId, bootNonce, random, service } = this.#parts;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     const level = Math.min(...partitions.map((partition) => service.levelOf(partition)));
     if (level < Level.Moments) return aboveLevel(Level.Moments, level);
     for (let holdMs = HOLD_MS;; holdMs = Math.min(2 * holdMs, STANDSTILL_MS_MAX)) {
-      const id = `${nodeId}-${bootNonce}-${++this.#last}`;
+      const id = formatMomentName(`${nodeId}-${bootNonce}-${++this.#last}`, owner);
       const found = await this.#try(partitions, { id, holdMs, keeps }, deadlineMs);
+      // Some leaders may have taken views for an attempt that failed elsewhere.
+      if (!found.ok && keeps) service.releaseMoment(id);
       if (found.ok || found.code !== "busy") return found;
       const pauseMs = PAUSE_MS * (1 + random.float());
       if (clock.monotonicMs() + pauseMs >= deadlineMs) {

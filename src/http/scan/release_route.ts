@@ -1,0 +1,37 @@
+// Serves DELETE /keys/moment, which releases the snapshot of a scan that a client stops reading, and
+// decides who owns a snapshot. A snapshot name is untrusted input: only its creator may release it.
+
+import type { Principal } from "../../auth/mod.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
+import { OWNER_TAG_BYTES, parseMomentOwner } from "../../node/moment_name.ts";
+import type { Digest } from "../../platform/ports.ts";
+import { JSON_INIT } from "../keys/key_answers.ts";
+import type { RouteParts } from "../parts.ts";
+import { problem, RequestError } from "../problem.ts";
+import { parseQuery } from "../request_key.ts";
+import type { RouteTarget } from "../route_target.ts";
+import { momentOf } from "./scan_request.ts";
+
+/** Returns the tag that marks a principal's snapshots. It survives a rotation of the secret. */
+export function ownerTag(principal: Principal | undefined, digest: Digest): string | undefined {
+  if (principal === undefined) return undefined;
+  const hash = digest.sha256(utf8Bytes(principal.name)).subarray(0, OWNER_TAG_BYTES);
+  return Array.from(hash, (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
+/** Handles DELETE /keys/moment. Throws RequestError. */
+export function handleRelease(
+  _request: Request,
+  { service, digest }: RouteParts,
+  { query, principal }: Pick<RouteTarget, "query" | "principal">,
+): Response {
+  const moment = momentOf(parseQuery(query, ["moment"]));
+  if (moment === undefined || moment === "new") {
+    throw new RequestError("invalid-parameter", "Cannot release: give the `moment` of a scan");
+  }
+  if (parseMomentOwner(moment) !== ownerTag(principal, digest)) {
+    return problem("forbidden", "Cannot release a snapshot that another token created");
+  }
+  service.releaseMoment(moment);
+  return new Response('{"released":true}', JSON_INIT);
+}

@@ -195,7 +195,7 @@ class Copier {
           partitions: topology.index.dataPartitions,
         },
         appliedAt: (partition: PartitionId) => this.#seen.get(partition) ?? 0,
-        noteApplied: () => {},
+        noteAllApplied: () => {},
         call: ({ target }: { readonly target: string }) => this.#call(target),
       },
     } as unknown as CopyParts;

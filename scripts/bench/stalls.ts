@@ -103,7 +103,7 @@ async function prepare(fixtures: readonly string[]): Promise<void> {
       const { error } = await send(node.redis.plain, requests);
       if (error !== undefined) throw new Error(`Cannot load fixture ${name}: ${error}`);
     };
-    await run("DEL @");
+    if (load.includes("@")) await run("DEL @");
     for (let offset = 0; offset < size; offset += batch) await run(load, offset);
     if (finish !== undefined) await run(finish);
     loaded.add(name);

@@ -100,9 +100,9 @@ export async function checkJsonInSteps(value: Uint8Array, steps: TimeSlices): Pr
   await scanned(value, steps);
 }
 
-/** Whether JSON of this length may have more than `JSON_VALUES_MAX` values. */
-export function mayHaveTooManyValues(length: number): boolean {
-  return length > 2 * JSON_VALUES_MAX;
+/** Whether JSON of this length may have more than `countMax` values. */
+export function mayHaveTooManyValues(length: number, countMax = JSON_VALUES_MAX): boolean {
+  return length > 2 * countMax;
 }
 
 /** Checks in steps that JSON has few enough values to be parsed in one step. */

@@ -2,7 +2,7 @@
 // document of the value's type that has some of the items.
 
 import { latin1FromBytes } from "../../base/bytes.ts";
-import { ITEMS_PAGE_MAX } from "../../base/limits.ts";
+import { ITEMS_PAGE_MAX, JSON_VALUES_MAX } from "../../base/limits.ts";
 import type { ItemsAnswer } from "../../node/service.ts";
 import { editsOfDocument, hasKeyedItems, type ItemsPosition } from "../../store/mod.ts";
 import type { Condition, ItemsQuery, RecordView, TxnCommand } from "../../store/types.ts";
@@ -51,6 +51,11 @@ export function cursorOf({ next, record }: ItemsAnswer): string | null {
   if (next === undefined || record === undefined) return null;
   const { list, place, key }: ItemsPosition = next;
   return encodeBase64Url(`${list}:${record.revision}:${place}:${key}`);
+}
+
+/** Returns how many JSON values a page may have. Only a stream's entries have more than three each. */
+export function pageValuesMax(contentType: string | null): number {
+  return /stream/i.test(contentType ?? "") ? JSON_VALUES_MAX : 3 * ITEMS_PAGE_MAX + 1;
 }
 
 /** The transaction that adds the items of a document. Throws RequestError. */

@@ -10,7 +10,7 @@ import type { Command, Condition, TxnCompare } from "../../store/types.ts";
 import { asksForIdempotency, idempotencyOf } from "../idempotency.ts";
 import { clusterMark, markToGive } from "../cluster_mark.ts";
 import { incrementOfBody } from "../increment.ts";
-import { additionOf, cursorOf, mayGoOn, pageWishOf } from "./items.ts";
+import { additionOf, cursorOf, mayGoOn, pageValuesMax, pageWishOf } from "./items.ts";
 import { readTag, renderRead, renderWrite } from "./key_answers.ts";
 import {
   conditionDetails,
@@ -249,8 +249,9 @@ export class KeyRoutes {
         headers.contentLength,
         sizeBytesMax ?? POST_BODY_SIZE_BYTES_MAX,
       );
-      if (mayHaveTooManyValues(body.length)) {
-        await checkValueCount(body, new TimeSlices(this.#options.clock));
+      const valuesMax = pageValuesMax(headers.contentType);
+      if (mayHaveTooManyValues(body.length, valuesMax)) {
+        await checkValueCount(body, new TimeSlices(this.#options.clock), valuesMax);
       }
       const { command, details, hashed } = changeOf(key, condition, body, parameters);
       const identity = { method: "POST", route: `/key${suffix}`, key, details, contentType: "" };

@@ -28,7 +28,34 @@ function bodyInPieces(bytes: Uint8Array<ArrayBuffer>, room: LongAnswer): BodyIni
   return room.stream(piecesOf(bytes), undefined, false);
 }
 
-/** The body of a document. `open` begins a long answer. */
-export function documentBody(text: string, open: () => LongAnswer): BodyInit {
-  return text.length <= ANSWER_CHUNK_SIZE_BYTES ? text : bodyInPieces(utf8Bytes(text), open());
+/**
+ * Returns the body of a document whose parts are produced as the client reads: a compressed value
+ * may expand a thousandfold. `heldBytes` is the size of what the parts are made from. `open` begins
+ * a long answer.
+ */
+export function documentBody(
+  parts: Iterator<string, void>,
+  heldBytes: number,
+  open: () => LongAnswer,
+): BodyInit {
+  let text = "";
+  /** Appends parts until a chunk is full. Returns whether the document is complete. */
+  const fill = (): boolean => {
+    while (text.length <= ANSWER_CHUNK_SIZE_BYTES) {
+      const { done, value } = parts.next();
+      if (done) return true;
+      text += value;
+    }
+    return false;
+  };
+  if (fill()) return text;
+  const room = open();
+  room.hold(Math.max(heldBytes, text.length));
+  function* chunks(): Generator<Uint8Array<ArrayBuffer>, void> {
+    for (let isComplete = false; text !== ""; isComplete ||= fill()) {
+      yield* piecesOf(utf8Bytes(text));
+      text = "";
+    }
+  }
+  return room.stream(chunks());
 }

@@ -50,6 +50,9 @@ function operations(target: string, member: string): HttpInput[] {
       body((i) => `{"op":"put","key":"n${i}","value":"${"v".repeat(8000)}"}`),
     ),
     post(target, "gets", 1000, body(() => '{"op":"get","key":"@zeros"}'), { fixtures: ["zeros"] }),
+    post(target, "gets of a structure", 1000, body(() => '{"op":"get","key":"@ids"}'), {
+      fixtures: ["ids"],
+    }),
     post(
       target,
       "JSON",
@@ -141,6 +144,7 @@ const INPUTS: Readonly<Record<string, readonly HttpInput[]>> = {
     get("/keys?prefix=z", "compressed"),
   ],
   "DELETE /keys": [get("/keys?prefix=k", "keys")],
+  "DELETE /keys/moment": [get("/keys/moment?moment=none")],
   "GET /watch": [get("/watch?prefix=")],
   "POST /watch": [get("/watch?stream=none&name=n&prefix=")],
   "DELETE /watch": [get("/watch?stream=none&name=n")],

@@ -1,6 +1,8 @@
-// The limits on one line of POST /calls, and on the JSON that other routes parse in one step.
+// The limits on a line of POST /calls, on JSON that is parsed in one step, and on what a response holds.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { crc32, zstdCompressSync } from "node:zlib";
+import { latin1FromBytes } from "../../src/base/bytes.ts";
 import { createApp } from "../../src/http/app.ts";
 import { DenoClock, DenoRandom, NodeDigest } from "../../src/platform/deno/mod.ts";
 import { Api, rawRequest, readAnswer } from "./harness.ts";
@@ -86,4 +88,31 @@ Deno.test("an open request that ends for a bad line says why", async () => {
     });
     assertEquals(JSON.parse(answer.text.trimEnd().split("\n").at(-1)!).error.code, code);
   }
+});
+
+Deno.test("a transaction's compressed values are expanded only as the client reads", async () => {
+  const api = new Api();
+  await api.put("/key/a", "v");
+  const plain = new Uint8Array(1024 * 1024).fill(97);
+  const zstd = latin1FromBytes(zstdCompressSync(plain));
+  let expanded = 0;
+  const value = {
+    plainLength: plain.length,
+    zstd,
+    get plainChecksum() {
+      expanded++;
+      return crc32(plain);
+    },
+  };
+  const write = api.node.write.bind(api.node);
+  api.node.write = async (...given) => {
+    const answer = await write(...given);
+    for (const one of answer.applied.result.results) one.record = { ...one.record, value };
+    return answer;
+  };
+  const body = JSON.stringify({ then: Array(50).fill({ op: "get", key: "a" }) });
+  const headers = { "content-type": "application/json" };
+  const response = await api.app.fetch(rawRequest("POST", "/txn", { headers, body }));
+  assertEquals([response.status, expanded], [200, 1]);
+  await response.body!.cancel();
 });

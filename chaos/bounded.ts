@@ -1,11 +1,14 @@
-// Holds every part of a run to its end: what goes on after it should have stopped is an error that names it.
+// Shutdown watchdog. Fails a run, naming the task, if a task keeps running long after it was told
+// to stop.
 
 import { rest } from "./wait.ts";
 
-/** Members come and go within a minute. */
+/** Long enough for a membership change, which can take up to a minute. */
 const END_TIMEOUT_MS = 90_000;
 
-/** Rejects if `part` goes on for long after `stopped` has come to hold. */
+/**
+ * Waits for `part`. Rejects if it is still pending `endTimeoutMs` after `stopped` returned true.
+ */
 export async function bounded<T>(
   part: Promise<T> | undefined,
   what: string,

@@ -1,4 +1,4 @@
-// The command line of the bench: flags in, a plan of runs out. Touches nothing.
+// Parses the chaos runner's command line into a list of runs. Has no side effects.
 
 import { parseArgs } from "node:util";
 import { type Expectation, EXPECTATIONS } from "./gates.ts";
@@ -27,31 +27,31 @@ import { promiseObstacle } from "./workloads/promises.ts";
 
 const WORKLOAD_NAMES = WORKLOADS.map(({ name }) => name);
 const MESSAGE_WORKLOAD_NAMES = MAELSTROM_WORKLOADS.map(({ name }) => name);
-/** Finds split brain, early acknowledgement and dirty reads soonest. */
+/** The combination that exposes split brain, premature acknowledgement and dirty reads fastest. */
 const NEMESIS_DEFAULT = "kill+partition";
-/** Several ways to break a system, one short run after the other, where nothing was asked for. */
+/** A default sequence of short runs, used when the command line names no nemesis. */
 interface Series {
   readonly nemeses: readonly string[];
   readonly timeLimit: string;
 }
 /**
- * Delays come first: they widen the gaps between the steps of a request, in which most mistakes show, and hinder no
- * client. Then nodes are killed while all that live can be asked.
+ * Default series for `cmd:` programs. Delays come first because they widen race windows without
+ * blocking clients. Kills come next, while every live node is still reachable.
  */
 const SERIES: Series = {
   nemeses: ["slow", "kill", "partition-leader", NEMESIS_DEFAULT, "kill+slow", "pause+partition"],
   timeLimit: "7s",
 };
 /**
- * Of systems that people run: a leader that is cut off and takes writes on is what failovers lose. Also where links can
- * only be cut.
+ * Default series for external systems, and for links that cannot be delayed. It favours isolating
+ * the leader, because failovers typically lose the writes that an isolated leader accepted.
  */
 const FOREIGN_SERIES: Series = {
   nemeses: ["partition-leader", NEMESIS_DEFAULT, "partition-leader", "pause+partition"],
   timeLimit: "10s",
 };
 const TIME_LIMIT = "10s";
-/** Each by itself, one run after the other. */
+/** Flag value that selects every workload or nemesis, in one run each. */
 const EACH = "each";
 
 export const HELP = `Breaks a real cluster and judges what its clients saw.
@@ -103,7 +103,7 @@ Exit codes: 0 all held, 1 a violation, 2 unknown, 64 usage.
 
 export { UsageError };
 
-/** What the command line asks for. */
+/** The parsed command line. */
 export type Command =
   | { readonly kind: "help" }
   | { readonly kind: "resume"; readonly dir: string }
@@ -113,15 +113,15 @@ export type Command =
     readonly out: string;
     readonly seed: number;
     readonly canary: string;
-    /** They are ways to look for the same: the first violation is enough. */
+    /** If true, the runs are a default series, which stops at the first violation. */
     readonly untilFound: boolean;
-    /** No workload was asked for by name: after the first run the others follow what the system offers. */
+    /** If true, no workload was named, and workloads are chosen from the detected features. */
     readonly byOffers: boolean;
-    /** Where to write JUnit's XML. */
+    /** Path of the JUnit XML report. */
     readonly junit?: string;
   };
 
-/** 0: nodes are left to themselves, as Maelstrom's course has it for a first election. */
+/** Parses `--rate`. Zero disables the clients, as in Maelstrom's leader election tutorial. */
 function rateOf(text: string): number {
   if (/^\d*\.?\d+$/.test(text)) return Number(text);
   throw new UsageError(`--rate takes a number from 0: got ${text}`);
@@ -142,7 +142,7 @@ function listOf<T extends string>(text: string, flag: string, names: readonly T[
   return text.split(",").map((name) => oneOf(name, flag, names));
 }
 
-/** What holds where nothing is asked for, by how the nodes are spoken to. */
+/** Flag defaults for one client protocol (HTTP or Maelstrom messages). */
 interface Speech {
   readonly workloads: readonly string[];
   readonly workload: string;
@@ -173,13 +173,13 @@ const MESSAGES: Speech = {
   clients: "stick",
 };
 
-/** A number, or Maelstrom's list of names: n1,n2,n3. */
+/** Parses a node count, or Maelstrom's list of node names (`n1,n2,n3`). */
 function nodesOf(text: string): number {
   const names = text.split(",");
   return names.every((name, i) => name === `n${i + 1}`) ? names.length : whole(text, "nodes");
 }
 
-/** A number, or a multiple of the nodes: 2n. */
+/** Parses a client count, or a multiple of the node count (`2n`). */
 function concurrencyOf(text: string, nodes: number): number {
   const times = /^(\d+)n$/.exec(text);
   return times === null ? whole(text, "concurrency") : whole(times[1]!, "concurrency") * nodes;
@@ -203,7 +203,7 @@ function traitsOf(system: string): Traits {
   return system in TRAITS ? TRAITS[system as keyof typeof TRAITS] : TRAITS.wrong;
 }
 
-/** A system's name, or a command line that could be run. */
+/** Validates `--system`, which is a built-in name or a prefixed command line. */
 function systemOf(text: string): string {
   const prefix = [COMMAND_PREFIX, MAELSTROM_PREFIX].find((one) => text.startsWith(one));
   if (prefix === undefined) {
@@ -232,7 +232,7 @@ function pathOf(text: string, flag: string, system: string): string {
   return text;
 }
 
-/** The name of a known bug; only Pontoon has any. */
+/** Validates `--mutant`. Mutants exist only for Pontoon. */
 function mutantOf(text: string, system: string): string {
   if (system !== "pontoon") throw new UsageError(`--mutant is for pontoon: not for ${system}`);
   if (!MUTANTS.some(({ name }) => name === text)) {
@@ -241,7 +241,7 @@ function mutantOf(text: string, system: string): string {
   return text;
 }
 
-/** What a system promises of a workload. */
+/** Validates `--consistency` against the models that the workload can check. */
 function consistencyOf(
   text: string | undefined,
   workload: string,
@@ -252,14 +252,17 @@ function consistencyOf(
   throw new UsageError(`--consistency can't be ${text} with the workload ${workload}: ${obstacle}`);
 }
 
-/** By name, or each that the system can be asked for. */
+/** Parses `--workload`. `each` selects every workload that the system supports. */
 function workloadsOf(text: string, { workloads }: Speech, { features }: Traits): readonly string[] {
   if (text !== EACH || workloads !== WORKLOAD_NAMES) return listOf(text, "workload", workloads);
   return WORKLOADS.filter(({ needs }) => needs.every((need) => features.includes(need)))
     .map(({ name }) => name);
 }
 
-/** Each item a list of nemeses that act together, or each that the system can suffer by itself; empty for none. */
+/**
+ * Parses `--nemesis` into one list of nemeses per run; `none` is the empty list. `each` gives one
+ * run for every main nemesis that the system supports.
+ */
 function nemesesOf(
   text: string,
   abilities: readonly Ability[],
@@ -275,7 +278,7 @@ function nemesesOf(
   );
 }
 
-/** The name of a nemesis that is made of commands. */
+/** Validates a `--fault` definition and returns its name. */
 function faultNameOf(text: string): string {
   try {
     const { name } = commandNemesis(text);
@@ -324,7 +327,7 @@ function parseFlags(args: readonly string[]) {
         help: { type: "boolean", short: "h" },
       },
     });
-    // A page that was copied from may have made a dash of a hyphen.
+    // Text copied from a web page may have a typographic dash in place of a hyphen.
     const stray = positionals.find((word) => values.bin === undefined || /^[–—]/.test(word));
     if (stray !== undefined) throw new Error(`${stray} belongs to no flag`);
     return { ...values, words: positionals };
@@ -334,12 +337,12 @@ function parseFlags(args: readonly string[]) {
 }
 
 /**
- * Reads the flags; `drawSeed` gives a seed where none is given.
+ * Parses the command line. `drawSeed` supplies the seed if `--seed` is absent.
  *
  * @throws UsageError
  */
 export function parseCommand(args: readonly string[], drawSeed: () => number): Command {
-  // Maelstrom's own command lines begin so. What is no flag is for the node.
+  // Maelstrom command lines start with `test`. Their positional arguments are passed to the node.
   const isMaelstroms = args[0] === "test";
   const flags = parseFlags(isMaelstroms ? args.slice(1) : args);
   if (flags.help) return { kind: "help" };
@@ -394,7 +397,7 @@ export function parseCommand(args: readonly string[], drawSeed: () => number): C
     ...maelstromOf(flags, speaks === MESSAGES),
   };
   const runs: RunOptions[] = [];
-  // In Maelstrom's lists all act in the same run.
+  // In Maelstrom, a comma-separated list of nemeses means one run with all of them.
   const nemesis = (isMaelstroms ? wanted?.replaceAll(/, */g, "+") : wanted) ??
     (series?.nemeses.join() ?? (speaks === HTTP && !hasLinks ? "kill" : speaks.nemesis));
   for (const workload of workloadsOf(flags.workload ?? speaks.workload, speaks, traits)) {

@@ -1,12 +1,13 @@
-// Looks at the answers of a system before its clients start: one that does not speak the clients' API would be condemned
-// for what its adapter says. Judges the form of answers only. A value that is old, or gone, is the checker's business.
+// Probes a system's HTTP API before the workload starts, so that a bug in an adapter is not
+// reported as a consistency violation. Only the format of responses is checked here. Stale or lost
+// values are left to the checker.
 
 import type { Json } from "../checker/mod.ts";
 import { type Answer, EXTRAS, fieldsOf, type Probe } from "./extras.ts";
 import type { Feature, Leases, System, SystemNode } from "./types.ts";
 import { sleep } from "./wait.ts";
 
-/** An answer that the API does not have: a fault of the adapter, and no verdict on the system. */
+/** A response that does not conform to the API. It indicates an adapter bug, not a violation. */
 export class ContractError extends Error {
   override name = "ContractError";
 
@@ -20,24 +21,27 @@ export class ContractError extends Error {
   }
 }
 
-/** What a system's answers tell beyond what they must. */
+/** Optional behaviours that the probe detected. */
 export interface AnswerTraits {
-  /** 201 says that a key is new, 200 that it was there. */
+  /** True if a PUT returns 201 for a new key and 200 for an existing key. */
   readonly tellsNew: boolean;
-  /** A write that is repeated under its idempotency key is done once. Looked for only where writes have conditions. */
+  /**
+   * True if writes are deduplicated by idempotency key. Probed only with conditions or
+   * transactions.
+   */
   readonly repeats: boolean;
 }
 
-/** A node that does not lead may say so each time, and one that has just started may fail. */
+/** Statuses that prove nothing: a follower may always reject, and a starting node may fail. */
 const UNDECIDED: readonly number[] = [421, 429, 500, 502, 503, 504];
-/** How long all nodes may refuse before that is what they do. */
+/** Time allowed for at least one node to complete the probe. */
 const SERVE_TIMEOUT_MS = 15_000;
 const ASK_TIMEOUT_MS = 5000;
 const PAUSE_MS = 100;
-/** So much of an answer is shown. */
+/** Maximum length of a response body quoted in an error. */
 const TEXT_CHARACTERS_MAX = 160;
 const KEY_PREFIX = "contract";
-/** Of a system that says nothing of its times to live. */
+/** TTL parameters for a system that declares none. */
 const LEASES: Leases = { ttlMs: [300], lateMs: 1200 };
 
 function shown({ status, text }: Answer): string {
@@ -48,7 +52,7 @@ function shown({ status, text }: Answer): string {
 
 class Undecided extends Error {}
 
-/** One node under examination. */
+/** Probes one node. */
 class Examination {
   readonly #node: SystemNode;
   readonly #key: string;
@@ -58,7 +62,9 @@ class Examination {
     this.#key = key;
   }
 
-  /** @throws Undecided if the node refuses, or does not answer: that is allowed at any time */
+  /**
+   * Sends a request. Throws `Undecided` on no response or an `UNDECIDED` status; both are legal.
+   */
   async #ask(
     method: string,
     path: string,
@@ -92,7 +98,7 @@ class Examination {
     return new ContractError(`${this.#node.name}, ${request}`, expected, shown(answer));
   }
 
-  /** Asks about a feature, by a key of its own. */
+  /** Probes an optional feature, using a separate key. */
   async #extra(feature: Feature, leases: Leases): Promise<void> {
     const probe: Probe = {
       key: `${this.#key}-${feature}`,
@@ -157,7 +163,7 @@ class Examination {
 
   async #read(path: string, value: number, isDated: boolean): Promise<void> {
     const answer = await this.#ask("GET", path);
-    // A stale read, or a lost write: for the checker to find.
+    // A stale read or a lost write is the checker's concern.
     if (answer.status === 404) return;
     const fields = fieldsOf(answer.json);
     const date = isDated ? ', "revision": a number' : "";
@@ -222,9 +228,10 @@ function parsed(text: string): Json | undefined {
 }
 
 /**
- * Asks each node what clients will ask. Nodes that refuse are passed over, as long as one serves.
+ * Probes every node for the features in `needs`. Unavailable nodes are skipped, provided that at
+ * least one node completes the probe.
  *
- * @throws ContractError for an answer that says nothing in the API's words, Error if no node serves
+ * @throws ContractError if a response does not conform to the API, Error if no node is available
  */
 export async function examine(
   system: System,
@@ -256,10 +263,10 @@ export async function examine(
   }
 }
 
-/** What a program may offer beyond plain keys. */
+/** Optional features beyond plain reads and writes. */
 const OFFERS = ["conditions", "txn", ...Object.keys(EXTRAS)] as readonly Feature[];
 
-/** What the system offers, by its answers. */
+/** Detects the features that the system supports by probing for each. */
 export async function offersOf(system: System, runId: string): Promise<readonly Feature[]> {
   const found = await Promise.all(OFFERS.map(async (feature) => {
     try {

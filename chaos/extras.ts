@@ -1,5 +1,5 @@
-// What a store may offer beyond plain keys, conditions and transactions, each shown by a few of its answers. As in
-// contract.ts only their form counts.
+// Probes for optional features of a store: idempotency keys, increments, TTLs, scans, watches and
+// locks. As in `contract.ts`, only the format of responses is checked.
 
 import type { Json } from "../checker/mod.ts";
 import type { Feature } from "./types.ts";
@@ -8,15 +8,15 @@ import { sleep } from "./wait.ts";
 export interface Answer {
   readonly status: number;
   readonly text: string;
-  /** Undefined where the text is no JSON. */
+  /** Parsed body, or undefined if the body is not JSON. */
   readonly json: Json | undefined;
 }
 
-/** One node that is asked about keys of its own, which no workload uses. */
+/** Context for probing one node, on a key that no workload uses. */
 export interface Probe {
-  /** Was never written. */
+  /** A key that has never been written. */
   readonly key: string;
-  /** How long a key may live and still be there after that. */
+  /** TTL to request. The key may outlive it by up to `lateMs`. */
   readonly ttlMs: number;
   readonly lateMs: number;
   ask(
@@ -25,7 +25,7 @@ export interface Probe {
     body?: Json,
     headers?: Readonly<Record<string, string>>,
   ): Promise<Answer>;
-  /** Status and type of an answer that does not end. */
+  /** Opens a streaming response and returns its status, with the content type in `text`. */
   open(path: string): Promise<Answer>;
   fault(request: string, expected: string, answer: Answer): Error;
 }
@@ -38,7 +38,7 @@ export function fieldsOf(json: Json | undefined): Readonly<Record<string, Json>>
     : {};
 }
 
-/** A write that is sent again is answered as the first time, and not done again. */
+/** Checks that a retried write returns its original response and is not applied again. */
 async function repeats({ key, ask, fault }: Probe): Promise<void> {
   const path = `/key/${key}`;
   const create = (id: string) =>
@@ -107,7 +107,7 @@ async function locks({ key, ask, fault }: Probe): Promise<void> {
   if (released.status !== 200) throw fault("POST /lock/release", "200", released);
 }
 
-/** Rejects with the fault of a node that does not offer the feature. */
+/** The probe for each feature. A probe rejects with `Probe.fault` if the node lacks the feature. */
 export const EXTRAS: Readonly<Partial<Record<Feature, (probe: Probe) => Promise<void>>>> = {
   idempotency: repeats,
   sums: adds,

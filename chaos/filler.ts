@@ -1,5 +1,5 @@
-// Writes beside the workload that are not checked: they make logs grow, so that they are cut and a node that was away
-// needs a snapshot. Keys of its own; what becomes of a write is not looked at.
+// Unchecked background write load, on keys that no workload uses. It grows the Raft logs until they
+// are compacted, so that a lagging node needs a snapshot.
 
 import { pick } from "./random.ts";
 import type { Random, SystemNode } from "./types.ts";
@@ -9,13 +9,13 @@ const KEYS = 8;
 const VALUE_BYTES = 256 * 1024;
 const INTERVAL_MS = 50;
 const TIMEOUT_MS = 2000;
-/** Writes under way at once. */
+/** Maximum number of writes in flight. */
 const OPEN_MAX = 3;
 
-/** What one call of the Web Crypto API gives at most. */
+/** Maximum size of one `crypto.getRandomValues` call. */
 const RANDOM_BYTES_MAX = 65_536;
 
-/** Random, so that no compression makes a value small. */
+/** Returns random bytes, which compression cannot shrink. */
 function randomBytes(count: number): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(count);
   for (let at = 0; at < count; at += RANDOM_BYTES_MAX) {
@@ -35,11 +35,11 @@ async function write(node: SystemNode, key: string): Promise<void> {
     });
     await response.body?.cancel();
   } catch {
-    // The cluster is being broken: some fail.
+    // Failures are expected while faults are being injected.
   }
 }
 
-/** Goes on until `stopped` holds. */
+/** Writes to random nodes until `stopped` returns true. */
 export async function fill(
   nodes: () => readonly SystemNode[],
   random: Random,

@@ -1,11 +1,11 @@
-// Values of flags, read from text.
+// Parsers for command-line flag values. They throw `UsageError` on invalid input.
 
-/** What is wrong with the command line. */
+/** An invalid command line. */
 export class UsageError extends Error {
   override name = "UsageError";
 }
 
-/** @throws UsageError, as the others here */
+/** Returns `text` if it is one of `names`. */
 export function oneOf<T extends string>(text: string, flag: string, names: readonly T[]): T {
   const found = names.find((name) => name === text);
   if (found !== undefined) return found;

@@ -1,36 +1,39 @@
-// What a run must have seen to count: a history in which nothing succeeded, or a fault that changed nothing, proves
-// nothing whatever the checker says.
+// Coverage checks ("gates" in `results.json`). A run passes only if enough operations succeeded and
+// its faults took effect. Otherwise a valid history proves nothing.
 
 import type { Fault, NodeEnd } from "./types.ts";
 import type { RecordedCall } from "./workloads/types.ts";
 
 export interface Gate {
-  /** What had to be, in words. */
+  /** Description of the requirement. */
   readonly name: string;
   readonly passed: boolean;
-  /** What was. */
+  /** Description of the observed result. */
   readonly detail: string;
 }
 
-/** Things that a run can be asked to have seen. */
+/** Events that `--expect` can require of a run. */
 export const EXPECTATIONS = ["leader-change", "snapshot-sent"] as const;
 export type Expectation = typeof EXPECTATIONS[number];
 
 export interface Coverage {
   readonly calls: readonly RecordedCall[];
-  /** The kinds that must succeed. */
+  /** Operation kinds that must succeed. */
   readonly kinds: readonly string[];
   readonly faults: readonly Fault[];
-  /** Nodes that ended by themselves. */
+  /** Node exits that the runner did not cause. */
   readonly ends?: readonly NodeEnd[];
-  /** The nemeses of which each must have bitten. */
+  /** Nemeses that must each have taken effect at least once. */
   readonly nemeses: readonly string[];
   readonly elections: number;
   readonly snapshotsSent: number;
   readonly expect: readonly Expectation[];
 }
 
-/** The least number of each kind that must succeed, or this share of a fair part where a run is too short for that. */
+/**
+ * Successes required per operation kind. A short run needs only `FAIR_SHARE` of the mean number of
+ * calls per kind, but at least 3.
+ */
 const OK_MIN = 20;
 const FAIR_SHARE = 0.05;
 
@@ -42,7 +45,7 @@ export function okByKind(calls: readonly RecordedCall[]): Map<string, number> {
   return counts;
 }
 
-/** Why nothing of a kind succeeded, by the first answer. */
+/** Describes the first completed call of `kind` if it failed, to explain why none succeeded. */
 function firstFailure(calls: readonly RecordedCall[], kind: string): string {
   const first = calls.find((call) => call.kind === kind && call.outcome !== undefined);
   return first?.outcome === undefined || first.outcome.type === "ok"
@@ -73,7 +76,9 @@ function faultGate(kind: string, faults: readonly Fault[]): Gate {
   };
 }
 
-/** With everything in turn a fault may come too near the end to do much; most must have done something. */
+/**
+ * Checks the `all` nemesis. Only half of its faults must take effect, since some start too late.
+ */
 function mixGate(faults: readonly Fault[]): Gate {
   const bit = faults.filter((fault) => fault.bit).length;
   const kinds = new Set(faults.filter((fault) => fault.bit).map(({ kind }) => kind)).size;
@@ -84,12 +89,14 @@ function mixGate(faults: readonly Fault[]): Gate {
   };
 }
 
-/** What the disk of a faulty node says when it fails on purpose. */
+/** Matches the error messages of injected disk failures (see `FaultyDisk`). */
 const MADE_TO_FAIL = /\((?:injected|quota)\)/;
 
-/** A node may end itself when its disk fails; what else makes it end is a flaw of its own, and hides others. */
+/**
+ * Checks that nodes exited only on disk faults. Any other crash is a bug and can mask other bugs.
+ */
 function endGate(ends: readonly NodeEnd[], faults: readonly Fault[]): Gate {
-  // Other programs have words of their own for it.
+  // Other systems have their own messages for a full disk, so match on the fault instead.
   const hadNoRoom = (node: string) =>
     faults.some(({ kind, targets }) => kind === "full-disk" && targets.includes(node));
   const own = ends.filter(({ node, reason }) => !MADE_TO_FAIL.test(reason) && !hadNoRoom(node));
@@ -103,7 +110,7 @@ function endGate(ends: readonly NodeEnd[], faults: readonly Fault[]): Gate {
   };
 }
 
-/** All gates of a run, passed or not. */
+/** Evaluates all coverage checks of a run. */
 export function gatesOf(coverage: Coverage): Gate[] {
   const gates = [
     ...kindGates(coverage),
@@ -112,7 +119,7 @@ export function gatesOf(coverage: Coverage): Gate[] {
     ),
   ];
   if (coverage.expect.includes("leader-change")) {
-    // The first leader that was seen is no change.
+    // The first observed election is not a leader change.
     const changes = Math.max(0, coverage.elections - 1);
     gates.push({
       name: "the leader changed",

@@ -1,5 +1,5 @@
-// A history on disk while it is being made: lines gather in memory and go out in pieces, so that a bench that is
-// killed leaves what it saw.
+// Buffered writer for the history file. It flushes in chunks during the run, so that most of the
+// history survives if the runner is killed.
 
 const PIECE_CHARACTERS = 1 << 16;
 

@@ -1,4 +1,5 @@
-// Hands a history to the checker and to the workload's own judges. Knows neither system nor nemesis.
+// Checks a recorded history with the linearizability checker and with the workload's own checks.
+// Independent of the system under test and of the nemeses.
 
 import {
   type AnyModel,
@@ -15,13 +16,16 @@ import type { Conclusion, Evidence, Flaw, WorkloadRun } from "./workloads/types.
 
 export interface HistoryToCheck {
   readonly operations: readonly Operation[];
-  /** The order by applied position must itself be a linearization (RULES 20). */
+  /**
+   * If true, ordering the operations by applied index must give a valid linearization (invariant:
+   * applied-index-order).
+   */
   readonly promisesApplied: boolean;
-  /** Default: 30 s. */
+  /** Checker timeout. Default: 30 s. */
   readonly timeoutMs?: number;
 }
 
-/** A verdict, or why there is none. */
+/** The checker's verdict, or the reason why there is none. */
 export interface Finding {
   readonly verdict?: Verdict;
   readonly problem?: string;
@@ -30,31 +34,31 @@ export interface Finding {
 export interface Judgement {
   readonly verdict: Verdict | undefined;
   readonly flaws: readonly Flaw[];
-  /** What the checker judged. */
+  /** Operations that were passed to the checker. */
   readonly operations: readonly Operation[];
-  /** Absent where the workload judged by itself. */
+  /** Model that the checker used. Absent if the workload has only its own checks. */
   readonly model?: AnyModel | AnyNondeterministicModel;
   readonly conclusion?: Conclusion;
-  /** What was shown beside the checker, should it have given up. */
+  /** Property that the workload's own checks establish even if the checker times out. */
   readonly holds?: string;
-  /** Why there is no verdict. */
+  /** Reason why there is no verdict. */
   readonly problem?: string;
 }
 
-/** Whether something was seen that no correct system does. */
+/** Returns whether the checker or the workload found a violation. */
 export function isViolation({ verdict, flaws }: Judgement): boolean {
   return verdict?.verdict === "illegal" || flaws.length > 0;
 }
 
 const CHECK_TIMEOUT_MS = 30_000;
-/** What the checker is given after a request to stop. */
+/** Time that the checker may continue after a stop request. */
 const GRACE_MS = 5000;
 
 function textOf(cause: unknown): string {
   return cause instanceof Error ? cause.message : String(cause);
 }
 
-/** The checker's part; an error of the checker is no verdict. */
+/** Runs the checker. An exception is returned as `problem`, never as a verdict. */
 export function checkHistory(
   { operations, promisesApplied, timeoutMs = CHECK_TIMEOUT_MS }: HistoryToCheck,
   model: AnyModel | AnyNondeterministicModel,
@@ -71,7 +75,10 @@ export function checkHistory(
   }
 }
 
-/** The same in a thread of its own, so that a signal is heard while it thinks; cut short soon after `stopped` holds. */
+/**
+ * Runs the checker in a worker, so that the main thread can still handle signals. Gives up
+ * `GRACE_MS` after `stopped` returns true.
+ */
 async function checkInThread(
   history: HistoryToCheck,
   workload: string,
@@ -94,9 +101,9 @@ async function checkInThread(
 }
 
 /**
- * Judges what a run recorded.
+ * Runs the workload's own checks and then, if the workload has a model, the checker.
  *
- * @param checker what decides about the operations; default: {@linkcode checkHistory} on the spot
+ * @param checker runs {@linkcode checkHistory}, either directly or in a worker
  */
 async function judgeWith(
   run: WorkloadRun,
@@ -137,7 +144,7 @@ async function judgeWith(
     : { verdict, flaws, operations, model, ...(beside && { holds: beside.holds }) };
 }
 
-/** Judges here and now. */
+/** Checks a run on the calling thread. */
 export function judge(
   run: WorkloadRun,
   evidence: Evidence,
@@ -151,7 +158,7 @@ export function judge(
   );
 }
 
-/** Judges with the checker in a thread of its own. */
+/** Checks a run, with the linearizability checker in a worker. */
 export function judgeInThread(
   run: WorkloadRun,
   evidence: Evidence,

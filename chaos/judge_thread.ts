@@ -1,9 +1,9 @@
-// The thread in which the checker works, so that the bench hears and answers meanwhile: questions to it and its answers.
+// Client for the checker's worker thread, which keeps the runner responsive during a check.
 
 import type { Finding, HistoryToCheck } from "./judge.ts";
 import type { Evidence } from "./workloads/types.ts";
 
-/** What the clients of a run have seen so far. */
+/** The partial history of a run in progress, for online checking. */
 export interface Glimpse {
   readonly evidence: Evidence;
   readonly keys: number;
@@ -14,13 +14,13 @@ export type JudgeRequest =
   & { readonly workload: string }
   & ({ readonly history: HistoryToCheck } | { readonly glimpse: Glimpse });
 
-/** To a history; to a glimpse, whether it shows a violation. */
+/** A `Finding` for a `history` request, or `isViolated` for a `glimpse` request. */
 export type JudgeAnswer = Finding & { readonly isViolated?: boolean };
 
 export class JudgeThread {
   readonly #worker = new Worker(new URL("./judge_worker.ts", import.meta.url), { type: "module" });
 
-  /** One question at a time. */
+  /** Sends a request to the worker. At most one request may be in flight. */
   ask(request: JudgeRequest): Promise<JudgeAnswer> {
     return new Promise((resolve) => {
       this.#worker.onmessage = ({ data }) => resolve(data);
@@ -32,7 +32,7 @@ export class JudgeThread {
     });
   }
 
-  /** A question that is under way is never answered. */
+  /** Terminates the worker. The promise of a request in flight never settles. */
   close(): void {
     this.#worker.terminate();
   }

@@ -1,4 +1,5 @@
-// The checker's thread: one question in, one answer out. The model comes by the workload's name.
+// Entry point of the checker's worker thread. Models cannot be sent between threads, so the worker
+// builds the model from the workload's name.
 
 import { checkHistory, isViolation, judge } from "./judge.ts";
 import type { JudgeAnswer, JudgeRequest } from "./judge_thread.ts";

@@ -1,17 +1,25 @@
-// Judges what clients have seen while they go on: the first violation ends a run. Never has the last word: the run's
-// own judge, which sees everything, finds it again.
+// Online checking: periodically checks the partial history so that a run can stop at the first
+// violation. The verdict always comes from the final check of the complete history.
 
 import { type Glimpse, JudgeThread } from "./judge_thread.ts";
 import { rest } from "./wait.ts";
 
 const FIRST_LOOK_MS = 1000;
-/** Between two looks, and the least multiple of what the last one took: the clients need the processors. */
+/**
+ * Minimum pause between checks. The pause is also at least `PAUSE_FACTOR` times the duration of the
+ * last check, to leave CPU time for the clients.
+ */
 const PAUSE_MS = 500;
 const PAUSE_FACTOR = 4;
-/** A longer record takes the clients' time to hand over. */
+/**
+ * History size at which online checking stops, because copying it to the worker stalls the clients.
+ */
 const CALLS_MAX = 10_000;
 
-/** Resolves with true once a glimpse shows a violation; with false once `stopped` holds, or it looks no more. */
+/**
+ * Resolves to true on a violation, or to false when stopped or when the history exceeds
+ * `CALLS_MAX`.
+ */
 export async function untilViolation(
   workload: string,
   glimpse: () => Glimpse,

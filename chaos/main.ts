@@ -1,5 +1,7 @@
-// `deno task chaos`: flags, runs, exit code. 0 all held, 1 a violation, 2 unknown, 64 usage. A signal heals, stops
-// every child and still writes the report of the run under way; a second one ends at once.
+// Entry point of `deno task chaos`. Exit codes: 0 passed, 1 violation, 2 unknown, 64 usage error.
+//
+// The first signal heals all faults, stops all child processes and writes the report of the current
+// run. A second signal exits immediately.
 
 import { listenForStop } from "../scripts/cluster/stop_requests.ts";
 import {
@@ -31,7 +33,7 @@ const EXIT_CODES: Readonly<Record<string, number>> = { true: 0, false: 1, unknow
 const USAGE = 64;
 
 const live = new LiveView(consoleScreen());
-/** Every run so far, the canary aside. */
+/** Results of all runs so far, excluding the canary. */
 const told: ToldRun[] = [];
 
 function lineOf(results: RunResults, isCanary: boolean, dir: string): string {
@@ -132,7 +134,10 @@ async function runCampaign(
   return campaignVerdict(finished, planned);
 }
 
-/** One run after the other, until one shows what is wrong. That one saw too little takes nothing away from the others. */
+/**
+ * Executes runs in sequence until the first violation. The series passes if no run had an error and
+ * at least half passed, so that a few inconclusive runs are tolerated.
+ */
 async function runSeries(
   { runs, out, byOffers }: Command & { kind: "runs" },
   signal: AbortSignal,
@@ -183,7 +188,7 @@ function commandOrExit(): Command {
   }
 }
 
-/** Writes the results in the forms that CI services read. */
+/** Writes the JUnit report and the GitHub step summary, if requested. */
 function tellMachines(command: Command): void {
   if (command.kind === "runs" && command.junit !== undefined) {
     Deno.writeTextFileSync(command.junit, junitXml(told));
@@ -201,7 +206,7 @@ listenForStop(
     console.error(`stopping (${cause}): healing, ending all processes, writing the report`);
     abort.abort();
   },
-  // Children end with their standard input.
+  // Child processes exit when their stdin closes.
   () => Deno.exit(EXIT_CODES.unknown),
 );
 try {
@@ -209,7 +214,7 @@ try {
   tellMachines(command);
   Deno.exit(EXIT_CODES[String(valid)]);
 } catch (cause) {
-  // A bench that failed has proven nothing.
+  // A failure of the runner itself is not a verdict on the system.
   console.error(`chaos: ${cause instanceof Error ? cause.message : cause}`);
   Deno.exit(EXIT_CODES.unknown);
 }

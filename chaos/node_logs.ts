@@ -1,19 +1,18 @@
-// What only the logs of Pontoon's nodes tell: snapshots that were sent, damage that the bench did not cause,
-// invariants that did not hold.
-// Reads finished logs only; a system whose nodes log something else says nothing here.
+// Scans the logs of Pontoon nodes after a run for sent snapshots, unexplained corruption and
+// invariant failures. The logs of other systems produce no matches.
 
 import type { Fault } from "./types.ts";
 import type { Flaw } from "./workloads/types.ts";
 
-/** The log of each node, spares and those that left included, by name. */
+/** Log contents by node name, including spare and removed nodes. */
 export type NodeLogs = ReadonlyMap<string, string>;
 
-/** What a node logs when another has got its snapshot. */
+/** Logged by a node after it has sent a snapshot. */
 const SNAPSHOT_SENT = '"message":"snapshot sent"';
-/** What a node logs whose log breaks off before a point that had been durable. */
+/** Logged by a node whose WAL is corrupt or ends before its durable mark. */
 const DAMAGED = '"message":"acknowledged data is damaged"';
 
-/** Reads `*.log` of a folder; none if there is no such folder. */
+/** Reads all `*.log` files in `folder`. Returns an empty map if the folder does not exist. */
 export function readNodeLogs(folder: string): NodeLogs {
   const logs = new Map<string, string>();
   try {
@@ -33,7 +32,7 @@ export function snapshotsSent(logs: NodeLogs): number {
   return count;
 }
 
-/** Whether `nemesis` changes what had been durable. */
+/** Returns whether `nemesis` may corrupt durable data. */
 export function damagesFiles(nemesis: string): boolean {
   return nemesis === "all" || /^damage\b/.test(nemesis);
 }
@@ -47,9 +46,9 @@ function reasonOf(line: string): string {
 }
 
 /**
- * Damage that a node found in its log although the bench had not touched its files. Kills and power cuts may tear what
- * was not synced, never more: a node that misses what it had acknowledged has broken its promise, even where the others
- * still hold every write and no client could notice.
+ * Reports corruption on nodes whose files no nemesis corrupted. Kills and power loss may affect
+ * only unsynced writes, so losing acknowledged data is a durability violation even if the other
+ * replicas hide it from clients.
  */
 export function unexplainedDamage(logs: NodeLogs, faults: readonly Fault[]): Flaw[] {
   const touched = new Set(
@@ -70,12 +69,12 @@ export function unexplainedDamage(logs: NodeLogs, faults: readonly Fault[]): Fla
   return flaws;
 }
 
-/** How a node names an invariant of its own that did not hold. */
+/** Matches a failed assertion in a node's log. */
 const BROKEN_INVARIANT = /InvariantError: ([^\n"\\]+)/g;
 
 /**
- * Invariants that nodes found broken. Each is a bug by a node's own account, whatever was broken around it; that it ends
- * itself before a client can be lied to makes it no better.
+ * Reports failed assertions. Each is a bug under any fault, even if the node exited before a client
+ * could observe it.
  */
 export function brokenInvariants(logs: NodeLogs): Flaw[] {
   return [...logs].sort(([a], [b]) => a < b ? -1 : 1).flatMap(([node, log]) => {

@@ -1,39 +1,42 @@
-// Watches who leads: asks every node again and again, past the links, and keeps what each said as spans of time.
-// Never changes anything.
+// Leader observer. Polls each node directly, bypassing the faulty links, and records its term and
+// leader as time spans.
 
 import type { System, SystemNode } from "./types.ts";
 
-/** What one node said for a while. Times are milliseconds since the start of the run. */
+/**
+ * A period in which a node reported the same term and leader. Times are in ms since the run
+ * started.
+ */
 export interface LeaderSpan {
   readonly node: string;
   readonly term: number;
-  /** Undefined: it knew of none. */
+  /** Undefined if the node knew no leader. */
   readonly leader?: string;
   readonly fromMs: number;
   toMs: number;
 }
 
-/** A leader that was not there before. */
+/** The first observation of a leader in a new term. */
 export interface Election {
-  /** When it was seen; it came up to {@linkcode SEEN_WITHIN_MS} earlier. */
+  /** Time of the observation, up to {@linkcode SEEN_WITHIN_MS} after the election. */
   readonly atMs: number;
-  /** Of which partition; absent where a system has but one. */
+  /** Partition ID. Set only in `Observer.allElections`. */
   readonly partition?: string;
   readonly term: number;
   readonly leader: string;
 }
 
 const INTERVAL_MS = 150;
-/** For a node's answer: one that hangs delays the next look by this long. */
+/** Bound on the observation delay. An unresponsive node delays the next poll by this long. */
 export const SEEN_WITHIN_MS = 1000;
-/** A node that is silent for this long has a gap in its lane. */
+/** Time without a response after which a node's timeline shows a gap. */
 const SILENCE_MS = 4 * INTERVAL_MS;
 
 export class Observer {
   readonly spans: LeaderSpan[] = [];
-  /** Of the partition that clients feel. */
+  /** Elections of the first partition that the system reports. */
   readonly elections: Election[] = [];
-  /** Of every partition. */
+  /** Elections of all partitions. */
   readonly allElections: Election[] = [];
   readonly #terms = new Map<string, number>();
   readonly #system: System;
@@ -48,7 +51,7 @@ export class Observer {
     this.#now = now;
   }
 
-  /** The leaders, as last heard. */
+  /** The most recently observed leader of the first partition. */
   get leader(): SystemNode | undefined {
     return this.#leader;
   }
@@ -57,10 +60,10 @@ export class Observer {
     return this.#highestTerm;
   }
 
-  /** Goes on until `stopped` holds. */
+  /** Polls until `stopped` returns true. */
   async watch(stopped: () => boolean): Promise<void> {
     while (!stopped()) {
-      // Nodes come and go; one that hangs must not hold up the others' next turn for long.
+      // Copy the list, because membership can change. Poll concurrently, because a node can hang.
       await Promise.all([...this.#system.nodes].map((node) => this.#look(node)));
       await new Promise((resolve) => setTimeout(resolve, INTERVAL_MS));
     }
@@ -69,7 +72,7 @@ export class Observer {
   async #look(node: SystemNode): Promise<void> {
     if (!node.running || node.down) return;
     const partitions = await this.#system.status(node);
-    // The system names the partition that clients feel first.
+    // A system reports first the partition that matters most to clients.
     const status = partitions?.[0];
     if (status === undefined) return;
     const atMs = this.#now();
@@ -84,7 +87,7 @@ export class Observer {
       atMs - last.toMs < SILENCE_MS;
     if (goesOn) last.toMs = atMs;
     else {
-      // Without a hole the change came somewhere in between; it is drawn where it was seen.
+      // Unless there was a gap, extend the previous span to the time when the change was observed.
       if (last !== undefined && atMs - last.toMs < SILENCE_MS) last.toMs = atMs;
       const span = {
         node: node.name,

@@ -1,9 +1,11 @@
-// Recorded calls as the checker's operations.
+// Converts recorded calls to the checker's operations.
 
 import type { Operation } from "../checker/mod.ts";
 import type { RecordedCall } from "./workloads/types.ts";
 
-/** Every call as the checker wants it; what failed did not happen. */
+/**
+ * Returns the operations of `calls`. Failed calls are dropped; indeterminate calls have no return.
+ */
 export function operationsOf(calls: readonly RecordedCall[]): Operation[] {
   return calls.flatMap(({ process, call, return: returned, input, outcome }) => {
     if (outcome?.type === "fail") return [];

@@ -1,4 +1,4 @@
-// What one run is told, and the words and limits for it.
+// Options of one chaos run, and their formatting as a run name and a command line.
 
 import type { Expectation } from "./gates.ts";
 import { flagsOf } from "./maelstrom/flags.ts";
@@ -6,37 +6,40 @@ import type { MaelstromOptions } from "./maelstrom/options.ts";
 import type { ClientHabit } from "./workloads/clients.ts";
 
 export interface RunOptions {
-  /** A name, or `cmd:` and a command line. */
+  /** A built-in name, or `cmd:` or `maelstrom:` followed by a command line. */
   readonly system: string;
-  /** Paths of a system that is given by its command line. */
+  /** HTTP paths of the readiness and leader endpoints of a `cmd:` system. */
   readonly ready?: string;
   readonly leader?: string;
-  /** The known bug that is put into the system, if any. */
+  /** Name of the mutant (injected bug) to apply, if any. */
   readonly mutant?: string;
   readonly workload: string;
-  /** What the system promises, where that is less than linearizability. */
+  /** Consistency model to check, if weaker than linearizability. */
   readonly consistency?: string;
-  /** Empty: nothing is broken. */
+  /** Nemesis names. Empty for a run without faults. */
   readonly nemeses: readonly string[];
-  /** Nemeses made of the user's own commands: `NAME: BEGIN / END`. */
+  /** User-defined nemeses, each of the form `NAME: BEGIN / END`. */
   readonly faults?: readonly string[];
   readonly nodes: number;
   readonly concurrency: number;
   readonly keys: number;
-  /** Calls a second, all clients together. */
+  /** Calls per second, summed over all clients. */
   readonly rate: number;
   readonly clients: ClientHabit;
   readonly net: "proxy" | "netns";
   readonly expect: readonly Expectation[];
   readonly timeLimitMs: number;
   readonly seed: number;
-  /** Of nodes that speak Maelstrom's protocol. */
+  /** Additional options for Maelstrom systems. */
   readonly maelstrom?: MaelstromOptions;
 }
 
 const NAME_CHARACTERS_MAX = 40;
 
-/** The system in a few words: of a command line the program and, after an interpreter, what that runs. */
+/**
+ * Returns a short name for a system. For a command line, that is the program and its script, if
+ * any.
+ */
 export function systemWords(system: string): string {
   const colon = system.indexOf(":");
   if (colon < 0) return system;
@@ -47,7 +50,7 @@ export function systemWords(system: string): string {
     .join(" ").slice(0, NAME_CHARACTERS_MAX);
 }
 
-/** A run's name, fit for a folder. */
+/** Returns a name for the run that is safe to use as a directory name. */
 export function runName({ system, mutant, workload, nemeses, seed }: RunOptions): string {
   const words = systemWords(system).replaceAll(/[^\w.-]+/g, "-");
   const broken = mutant === undefined ? words : `${words}-with-${mutant}`;
@@ -58,12 +61,12 @@ export function nemesesText(nemeses: readonly string[]): string {
   return nemeses.length === 0 ? "none" : nemeses.join("+");
 }
 
-/** A word for a shell. */
+/** Quotes an argument for a POSIX shell. */
 export function quoted(text: string): string {
   return /^[\w./:=-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
-/** The command that does this run again; shown with it. */
+/** Returns the command line that repeats the run. */
 export function commandOf(options: RunOptions): string {
   const flags: readonly (readonly [string, string | number])[] = [
     ["system", quoted(options.system)],

@@ -1,12 +1,15 @@
-// How the checker's verdict, the workload's own findings and the gates make one verdict. Pure.
+// Combines the checker's verdict, the workload's findings and the coverage checks into one verdict.
 
 import type { Gate } from "./gates.ts";
 import type { Judgement } from "./judge.ts";
 
-/** `true`: held. `false`: a violation. `unknown`: the run proves nothing. */
+/** `true`: passed. `false`: a violation was found. `unknown`: the run is inconclusive. */
 export type Valid = boolean | "unknown";
 
-/** A violation stands whatever else went wrong; anything less is void if the bench or a gate failed. */
+/**
+ * Returns the verdict of a run. A violation always takes precedence. Otherwise an interruption, a
+ * runner error, an undecided check or a failed coverage check makes the verdict "unknown".
+ */
 export function outcomeOf(
   judgement: Judgement,
   gates: readonly Gate[],
@@ -22,7 +25,7 @@ export function outcomeOf(
     return { valid: false, reason: flaws[0]!.message + more };
   }
   const unknown = (reason: string) => ({ valid: "unknown" as const, reason });
-  // What fails while everything is being ended is no news.
+  // Errors during an interrupted shutdown are expected, so report the interruption instead.
   if (interrupted) return unknown("it was interrupted");
   if (problem !== undefined) return unknown(problem);
   const { conclusion } = judgement;

@@ -1,8 +1,8 @@
-// The bench's randomness: a small generator, so that a run's choices follow from its seed. Source: mulberry32.
+// Seeded pseudo-random generator (mulberry32), so that a run's choices are reproducible.
 
 import type { Random } from "./types.ts";
 
-/** A sequence of numbers in [0, 1) that depends on `seed` only. */
+/** Returns a deterministic generator of numbers in [0, 1). */
 export function seededRandom(seed: number): Random {
   let state = seed >>> 0;
   return () => {
@@ -13,22 +13,22 @@ export function seededRandom(seed: number): Random {
   };
 }
 
-/** A number from a range. */
+/** Returns a uniform number in [low, high). */
 export function between(random: Random, [low, high]: readonly [number, number]): number {
   return low + random() * (high - low);
 }
 
-/** A whole number below `count`. */
+/** Returns a uniform integer in [0, count). */
 export function draw(random: Random, count: number): number {
   return Math.floor(random() * count);
 }
 
-/** One of `items`, which are not empty. */
+/** Returns a random element of the non-empty array `items`. */
 export function pick<T>(random: Random, items: readonly T[]): T {
   return items[draw(random, items.length)]!;
 }
 
-/** The items in random order. */
+/** Returns a shuffled copy of `items`. */
 export function shuffled<T>(random: Random, items: readonly T[]): T[] {
   const rest = [...items];
   return Array.from(items, () => rest.splice(draw(random, rest.length), 1)[0]!);

@@ -1,5 +1,11 @@
-// One run: start, drive, break, heal, look once more, stop, judge, report. Leaves no process running, whatever
-// happens; an error of the bench itself makes the verdict unknown, never good.
+// Executes one chaos run:
+//
+// 1. Start the system and probe its API.
+// 2. Run the clients and the nemeses concurrently, until the time limit or the first violation.
+// 3. Heal all faults and perform the final reads.
+// 4. Stop the system, check the history and write the report.
+//
+// All processes are stopped on every path. An error in the runner never results in a pass.
 
 import { examine, offersOf } from "./contract.ts";
 import { fill } from "./filler.ts";
@@ -36,12 +42,12 @@ import { underPromise } from "./workloads/promises.ts";
 import { Recorder } from "./workloads/recorder.ts";
 import type { Evidence, RecordedCall, WorkloadRun } from "./workloads/types.ts";
 
-/** What can be seen of a run while it goes on. */
+/** Read-only view of a run in progress. */
 export interface RunView {
   readonly name: string;
   readonly options: RunOptions;
   readonly phase: string;
-  /** Since clients started; 0 before. */
+  /** Time since the clients started, or 0 before that. */
   readonly elapsedMs: number;
   readonly counts: Recorder["counts"];
   readonly calls: readonly RecordedCall[];
@@ -52,23 +58,25 @@ export interface RunView {
 }
 
 export interface RunHooks {
-  /** The report's directory; emptied. */
+  /** Report directory. Its existing contents are deleted. */
   readonly out: string;
-  /** Ends the run early: it heals, stops everything and still reports. */
+  /** Ends the run early. Faults are still healed, processes stopped and the report written. */
   readonly signal?: AbortSignal;
-  /** Told once, before anything is started. */
+  /** Called once, before the system is started. */
   readonly onStart?: (view: RunView) => void;
-  /** Told what the system offers, by its answers, before clients start. */
+  /** Called with the detected features of the system, before the clients start. */
   readonly onOffers?: (offers: readonly Feature[]) => void;
 }
 
 const HEAL_TIMEOUT_MS = 40_000;
 const BEFORE_TIMEOUT_MS = 20_000;
 const AFTER_TIMEOUT_MS = 30_000;
-/** How long nodes have to come to agree after the last fault; as Maelstrom has it. */
+/** Time allowed for nodes to converge after the last fault, as in Maelstrom. */
 const SETTLE_TIMEOUT_MS = 10_000;
 const SETTLE_PAUSE_MS = 200;
-/** The smallest that a node takes: the log is soon cut, and who was away needs a snapshot. */
+/**
+ * The lowest snapshot threshold that a node accepts, so that lagging nodes soon need a snapshot.
+ */
 const SNAPSHOT_FLAGS = ["--snapshot-log-bytes", "1048576"];
 
 class Run implements RunView {
@@ -94,7 +102,7 @@ class Run implements RunView {
   #filesOf: NonNullable<System["files"]> = () => ({});
   #promisesApplied = false;
   #endedMs = 0;
-  /** It ended early, for what clients had seen. */
+  /** True if online checking found a violation and ended the run early. */
   #isViolated = false;
   #isComplete = false;
 
@@ -166,7 +174,7 @@ class Run implements RunView {
     return await this.#conclude(problem);
   }
 
-  /** A copy of Pontoon with the bug that was asked for. */
+  /** Creates a checkout of Pontoon with the requested mutant applied, if there is one. */
   #mutantTree(): MutantTree | undefined {
     const { mutant } = this.options;
     if (mutant === undefined) return undefined;
@@ -198,7 +206,7 @@ class Run implements RunView {
     });
   }
 
-  /** `all` is what the system can bear; what was asked for by name it must bear. */
+  /** Returns the nemeses to run. `all` skips unsupported nemeses, but naming one is an error. */
   #bearable(system: System): readonly Nemesis[] {
     const { can, cannot } = fitting(this.#nemeses, system.abilities);
     const missing = cannot.find(({ name }) => this.options.nemeses.includes(name));
@@ -266,7 +274,7 @@ class Run implements RunView {
     }
   }
 
-  /** Everything that happens while clients are about. */
+  /** Runs the setup calls, the workload with its faults, and the final reads. */
   async #disturb(
     system: System,
     run: WorkloadRun,
@@ -338,7 +346,7 @@ class Run implements RunView {
     await run.finish?.();
   }
 
-  /** Ends the run with the first violation that its calls show. */
+  /** Runs online checking, which ends the run at the first violation. */
   async #lookOut(stopped: () => boolean): Promise<void> {
     const { workload, keys } = this.options;
     this.#isViolated = await untilViolation(workload, () => ({
@@ -348,7 +356,7 @@ class Run implements RunView {
     }), stopped);
   }
 
-  /** What clients, nemeses and observer have seen so far. */
+  /** Returns the calls, faults and elections recorded so far. */
   #evidence(): Evidence {
     return {
       calls: this.#recorder.calls,
@@ -362,7 +370,7 @@ class Run implements RunView {
     };
   }
 
-  /** Lets some time pass; true if what is waited for has had enough. */
+  /** Pauses briefly. Returns true if `endMs` has passed or the run was interrupted. */
   async #isOver(endMs: number): Promise<boolean> {
     await sleep(SETTLE_PAUSE_MS);
     return this.#now() > endMs || this.#signal?.aborted === true;
@@ -394,7 +402,7 @@ class Run implements RunView {
       () => this.#signal?.aborted === true,
     );
     const interrupted = this.#signal?.aborted === true;
-    // A bench that failed, or was stopped, in the midst of a damage has not recorded it.
+    // An aborted run may have corrupted files without recording the fault.
     const isCut = interrupted || problem !== undefined;
     const damage = isCut && this.options.nemeses.some(damagesFiles)
       ? []
@@ -456,7 +464,7 @@ class Run implements RunView {
   }
 }
 
-/** When clients saw what is wrong, if anything is. */
+/** Returns the time at which clients observed the violation, if there is one. */
 function seenWrongMs(
   { verdict, operations, flaws }: Judgement,
   calls: readonly RecordedCall[],
@@ -469,7 +477,7 @@ function seenWrongMs(
   return last?.doneMs ?? last?.atMs;
 }
 
-/** Removes what an earlier run left there. */
+/** Replaces `dir` with an empty directory. */
 function emptied(dir: string): void {
   try {
     Deno.removeSync(dir, { recursive: true });
@@ -479,7 +487,7 @@ function emptied(dir: string): void {
   Deno.mkdirSync(dir, { recursive: true });
 }
 
-/** Does one run and writes its report to `hooks.out`. */
+/** Executes one run and writes its report to `hooks.out`. */
 export async function run(options: RunOptions, hooks: RunHooks): Promise<RunRecord> {
   emptied(hooks.out);
   const one = new Run(options, hooks);

@@ -1,4 +1,4 @@
-// What a run found out, for those who judge it and report on it.
+// Types for the results of a run, in memory and in `results.json`.
 
 import type { Gate } from "./gates.ts";
 import type { Judgement } from "./judge.ts";
@@ -9,7 +9,7 @@ import type { Fault, Figure } from "./types.ts";
 import type { Recorder } from "./workloads/recorder.ts";
 import type { RecordedCall } from "./workloads/types.ts";
 
-/** Everything that a run found out. Times are milliseconds since clients started. */
+/** Complete record of a run. Times are in milliseconds since the clients started. */
 export interface RunRecord {
   readonly name: string;
   readonly options: RunOptions;
@@ -26,19 +26,19 @@ export interface RunRecord {
   readonly snapshotsSent: number;
   readonly gates: readonly Gate[];
   readonly judgement: Judgement;
-  /** By which the run is measured besides. */
+  /** Additional statistics from the workload and the system. */
   readonly figures?: readonly Figure[];
-  /** Further files of the report, by name. */
+  /** Contents of additional report files, by file name. */
   readonly files: Readonly<Record<string, string>>;
   readonly interrupted: boolean;
-  /** What went wrong with the bench, or with a system that did not come back. */
+  /** Error that aborted the run, such as a runner failure or a system that did not recover. */
   readonly problem?: string;
   readonly valid: Valid;
-  /** Why, in a few words. */
+  /** Short explanation of the verdict. */
   readonly reason: string;
 }
 
-/** What results.json holds; a campaign's overview is made of it. */
+/** Contents of `results.json`, from which a campaign's overview is built. */
 export interface RunResults {
   readonly name: string;
   readonly valid: RunRecord["valid"];
@@ -52,7 +52,7 @@ export interface RunResults {
   readonly elapsedMs: number;
   readonly versions: Readonly<Record<string, string>>;
   readonly counts: RunRecord["counts"];
-  /** Operations that succeeded, by kind. */
+  /** Number of successful operations, by kind. */
   readonly succeeded: Readonly<Record<string, number>>;
   readonly faults: RunRecord["faults"];
   readonly elections: RunRecord["elections"];

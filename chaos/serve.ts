@@ -1,5 +1,5 @@
-// `deno task chaos:serve`: browses reports. Serves files below one folder, on loopback, and lists what is there; writes
-// nothing.
+// Entry point of `deno task chaos:serve`: a read-only web server, on loopback, that lists and
+// serves the reports in one directory.
 
 import { parseArgs } from "node:util";
 import { type CampaignPlan, campaignVerdict, loadPlan, resultsIn } from "./campaign/campaign.ts";
@@ -26,11 +26,11 @@ interface CampaignSummary {
   readonly valid: Valid;
   readonly done: number;
   readonly planned: number;
-  /** Operations decided. */
+  /** Number of successful operations. */
   readonly ok: number;
 }
 
-/** Undefined if the folder holds no campaign. */
+/** Summarizes the campaign in `dir`. Returns undefined if there is none. */
 function campaignIn(dir: string): CampaignSummary | undefined {
   let plan: CampaignPlan;
   try {
@@ -50,7 +50,7 @@ function campaignIn(dir: string): CampaignSummary | undefined {
   };
 }
 
-/** A folder that holds a report: of a run, or of a campaign. */
+/** A directory with the report of a run or of a campaign. */
 interface Listed {
   readonly path: string;
   readonly results: RunResults | undefined;
@@ -80,7 +80,7 @@ function reportsIn(root: string): Listed[] {
       const campaign = results === undefined ? campaignIn(`${root}/${entry.name}`) : undefined;
       found.push({ path: entry.name, results, campaign, modified });
     } catch (cause) {
-      // A run that is under way has no page yet.
+      // A run in progress has no page yet.
       if (!(cause instanceof Deno.errors.NotFound)) throw cause;
     }
   }
@@ -112,7 +112,7 @@ function rowOf({ path, results, campaign, modified }: Listed): string {
   }</td><td class="num">${seconds(results.elapsedMs)}</td><td class="nowrap">${when}</td></tr>`;
 }
 
-/** The list of everything in `root`. */
+/** Returns the HTML index of the reports in `root`. */
 export function listPage(root: string): string {
   const reports = reportsIn(root);
   const rows = reports.map(rowOf).join("\n");
@@ -126,7 +126,7 @@ export function listPage(root: string): string {
   );
 }
 
-/** Answers one request from below `root`. */
+/** Serves one request from the files under `root`. */
 export async function answer(request: Request, root: string): Promise<Response> {
   const { pathname } = new URL(request.url);
   if (request.method !== "GET" && request.method !== "HEAD") {
@@ -141,7 +141,7 @@ export async function answer(request: Request, root: string): Promise<Response> 
   if (path === "/") {
     return new Response(listPage(root), { headers: { "Content-Type": TYPES.html! } });
   }
-  // Only what lies below the root: no way up, no hidden files.
+  // Reject path traversal and hidden files.
   const parts = path.split("/").filter((part) => part !== "");
   if (parts.some((part) => part.startsWith(".") || /[\\\0]/.test(part))) {
     return new Response("No such file\n", { status: 404 });

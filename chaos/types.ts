@@ -1,124 +1,124 @@
-// The words that the bench's parts share: systems under test, the links between them, nemeses and the faults they
-// did, workloads. Interfaces only; how a system is broken or driven is known where it is done.
+// Core interfaces of the chaos runner: systems under test, links, machines, nemeses, faults and
+// workloads.
 
 import type { Json } from "../checker/mod.ts";
 
-/** Sends a message and resolves with the body of its answer; undefined if none came in time. */
+/** Sends a Maelstrom message and resolves to the response body, or to undefined on timeout. */
 export type Ask = (
   node: string,
   body: Readonly<Record<string, Json>>,
   timeoutMs: number,
 ) => Promise<Readonly<Record<string, Json>> | undefined>;
 
-/** A figure that a run is measured by. */
+/** A statistic in a run's report. */
 export interface Figure {
   readonly label: string;
   readonly value: string;
   readonly note: string;
 }
 
-/** Uniform in [0, 1); seeded by the run. */
+/** Seeded generator of uniform numbers in [0, 1). */
 export type Random = () => number;
 
-/** What clients may ask of a system. */
+/** An API feature that a workload can require of a system. */
 export type Feature =
   /** PUT, GET, DELETE on /key/KEY with 200, 201, 404. */
   | "kv"
-  /** If-Match and If-None-Match; answers carry revisions. */
+  /** If-Match and If-None-Match, with revisions in responses. */
   | "conditions"
   /** POST /txn. */
   | "txn"
   /** Idempotency-Key. */
   | "idempotency"
   | "ttl"
-  /** POST /key/KEY/increment with `by`; GET tells the sum. */
+  /** POST /key/KEY/increment with `by`. GET returns the sum. */
   | "sums"
-  /** POST /key/KEY/push and /take, GET /key/KEY/jobs: queues of jobs. */
+  /** Job queues: POST /key/KEY/push and /take, GET /key/KEY/jobs. */
   | "queues"
-  /** POST /lock; transactions that compare prefixes. */
+  /** POST /lock, and transactions with prefix comparisons. */
   | "locks"
   | "scan"
   | "watch"
-  /** Maelstrom's messages instead of HTTP. */
+  /** The Maelstrom protocol instead of HTTP. */
   | "messages"
-  /** Decided answers carry `Pontoon-Applied`, and the order by it must itself be a linearization. */
+  /** Responses carry `Pontoon-Applied`, and ordering by it must give a valid linearization. */
   | "applied";
 
-/** What the bench may do to a system. */
+/** A class of faults that a system supports. */
 export type Ability =
-  /** SIGKILL and a start on the same data. */
+  /** SIGKILL, and restart with the same data. */
   | "processes"
   /** SIGSTOP and SIGCONT. */
   | "pauses"
-  /** SIGTERM ends a node cleanly. */
+  /** Clean shutdown on SIGTERM. */
   | "graceful-stop"
   /** Directed links between nodes can be cut. */
   | "links"
-  /** Links can lose some of their packets. */
+  /** Links can drop a fraction of their packets. */
   | "packet-loss"
-  /** Links can be slowed, held back and reset: a proxy stands in them. */
+  /** Links are proxied and can be delayed, stalled and reset. */
   | "slow-links"
-  /** The proxy knows the frames of the links between nodes and can repeat and delay whole ones. */
+  /** Peer frames can be duplicated and replayed. */
   | "frames"
-  /** Wall clocks can be set and run fast or slow, each node's by itself. */
+  /** Each node's wall clock can be offset and run fast or slow. */
   | "clocks"
-  /** The disk under each node can be full. */
+  /** Each node's disk can be filled. */
   | "space"
-  /** Power cuts that lose what was not synced, slow and failing syncs. */
+  /** Power loss that discards unsynced writes, and slow or failing fsyncs. */
   | "disks"
-  /** The layout of the data directory is known well enough to damage what had been durable. */
+  /** The on-disk format is known, so durable data can be corrupted. */
   | "files"
   /** Nodes can join and leave. */
   | "membership"
-  /** Leaderships and replicas can be moved about. */
+  /** Leadership can be transferred and replicas can be moved. */
   | "moves";
 
-/** What a system makes of times to live, where that is not Pontoon's way. */
+/** TTL behaviour of a system, if it differs from Pontoon's. */
 export interface Leases {
-  /** Those that it keeps as they are asked for. */
+  /** TTL values that the system honours without rounding. */
   readonly ttlMs: readonly number[];
-  /** How long after its time a key may still be there, with nothing broken or a new leader. */
+  /** Time by which a key may outlive its TTL, without faults or after a leader change. */
   readonly lateMs: number;
 }
 
 /** One node of a system under test. */
 export interface SystemNode {
   readonly name: string;
-  /** HOST:PORT of its HTTP API for clients: through the links, where there are any. */
+  /** HOST:PORT of the HTTP API for clients. It goes through the proxy, if there is one. */
   readonly http: string;
-  /** The same past the links, for the bench's own questions, which no fault on a link may silence. */
+  /** HOST:PORT of the HTTP API without the proxy, for the runner's own status queries. */
   readonly directHttp: string;
-  /** True while its process exists, paused or not. */
+  /** True while the node's process exists, even if paused. */
   readonly running: boolean;
-  /** True while the bench has it stopped, paused or taken out: not being ready is then no surprise. */
+  /** True while the runner has stopped, paused or removed the node. */
   readonly down: boolean;
   readonly dataDir: string;
-  /** What it wrote on standard error, over all its starts. */
+  /** Path of the node's log, which spans all its restarts. */
   readonly logFile: string;
 }
 
-/** What one node says of one partition. */
+/** One node's view of one partition. */
 export interface PartitionStatus {
   readonly partition: string;
   readonly term: number;
-  /** Name of the node that it takes for the leader. */
+  /** Name of the leader, according to this node. */
   readonly leader: string | undefined;
 }
 
-/** A node that ended although the bench had not stopped it. It is started again. */
+/** An unexpected exit of a node. */
 export interface NodeEnd {
   readonly node: string;
-  /** By performance.now() in the runner. */
+  /** Time of the exit, on the runner's `performance.now()` clock. */
   readonly atMs: number;
-  /** Exit code; -1 if a signal ended it. */
+  /** Exit code, or -1 if a signal killed the process. */
   readonly code: number;
-  /** What its log says last of an error. */
+  /** The last error message in the node's log. */
   readonly reason: string;
 }
 
 /**
- * *Contract:* `stop` ends every process that the system started, in whatever state it is, and takes back every
- * change to the machine.
+ * A system under test. `stop` must terminate every process that the system started, whatever its
+ * state, and undo every change to the host.
  */
 export interface System {
   readonly name: string;
@@ -126,71 +126,76 @@ export interface System {
   readonly features: ReadonlySet<Feature>;
   readonly abilities: ReadonlySet<Ability>;
   readonly leases?: Leases | undefined;
-  /** The links, if the system was made with any. */
+  /** Link fault injection, if it was set up. */
   readonly links: Links | undefined;
-  /** Disk and clock under each node, if they can be steered. */
+  /** Clock and disk fault injection, if supported. */
   readonly machines: Machines | undefined;
-  /** The cluster's members, if they can be changed. */
+  /** Membership changes, if supported. */
   readonly membership: Membership | undefined;
-  /** Nodes that ended by themselves, so far. */
+  /** Unexpected node exits so far. */
   readonly ends: readonly NodeEnd[];
-  /** Starts all nodes and waits until each serves. */
+  /** Starts all nodes and waits until they are ready. */
   start(): Promise<void>;
-  /** Starts one node again on its data; resolves when its process runs, ready or not. */
+  /** Restarts a node with its existing data. Does not wait until it is ready. */
   restart(node: SystemNode): Promise<void>;
-  /** SIGKILL; resolves when the process is gone. */
+  /** Sends SIGKILL and waits for the process to exit. */
   kill(node: SystemNode): Promise<void>;
-  /** SIGTERM; resolves with the exit code. Rejects, having killed it, after `timeoutMs`. */
+  /** Sends SIGTERM and resolves to the exit code. Kills the node and rejects after `timeoutMs`. */
   terminate(node: SystemNode, timeoutMs: number): Promise<number>;
-  /** SIGSTOP; resolves when the kernel says the process is stopped. */
+  /** Sends SIGSTOP and waits until the kernel reports the process as stopped. */
   pause(node: SystemNode): Promise<void>;
-  /** SIGCONT. */
+  /** Sends SIGCONT. */
   resume(node: SystemNode): void;
-  /** Waits until each node of the cluster serves. Rejects, naming those that don't, after `timeoutMs`. */
+  /** Waits until every member is ready. Rejects after `timeoutMs`, naming a node that is not. */
   ready(timeoutMs: number): Promise<void>;
-  /** What a node says of its partitions; undefined if it does not answer. Never rejects. */
+  /**
+   * Returns a node's view of its partitions, or undefined if it does not respond. Never rejects.
+   */
   status(node: SystemNode): Promise<readonly PartitionStatus[] | undefined>;
-  /** The node that leads the first data partition, as the nodes say now; undefined if none does. */
+  /** Returns the reported leader of the first data partition, or undefined if there is none. */
   leader(): Promise<SystemNode | undefined>;
-  /** What runs, by name. */
+  /** Returns the versions of the system's components, by name. */
   versions(): Promise<Readonly<Record<string, string>>>;
   stop(): Promise<void>;
-  /** How the clients' processes reach the nodes of a system that speaks in messages. */
+  /** Returns the RPC function of a logical client process. Only for Maelstrom systems. */
   askAs?(process: number): Ask;
-  /** What the system itself can be measured by, after this number of calls. */
+  /** Returns system-specific statistics for a run of `calls` calls. */
   figures?(calls: number): readonly Figure[];
-  /** Further files of the report, by name; asked for after `stop`. */
+  /** Returns additional report files, by name. Called after `stop`. */
   files?(story: Story): Readonly<Record<string, string>>;
 }
 
-/** A directed link: everything that `from` says to `to`, and its answers. `client` stands for all clients. */
+/**
+ * A directed link: the connections from `from` to `to`, responses included. The endpoint `client`
+ * represents all clients.
+ */
 export interface Link {
   readonly from: string;
   readonly to: string;
 }
 
-/** What happens to the bytes of a link. */
+/** A fault on a link. */
 export type LinkEffect =
-  /** Nothing arrives, and neither end is told. `direction`: which bytes, seen from the dialler. */
+  /** Silently drops all bytes in `direction`. "forward" is from the dialler to the acceptor. */
   | { readonly kind: "blackhole"; readonly direction?: "both" | "forward" | "backward" }
-  /** Bytes are kept and flushed, in order, when the effect ends (what a router's full queue does). */
+  /** Buffers all bytes and delivers them in order when the effect ends. */
   | { readonly kind: "hold" }
-  /** Open connections are reset, and new ones as soon as they are accepted. */
+  /** Resets open connections, and new ones as soon as they are accepted. */
   | { readonly kind: "reset" }
-  /** Every piece arrives `delayMs` plus up to `jitterMs` late, at a limited rate of bytes a second. */
+  /** Delays each chunk by `delayMs` plus up to `jitterMs`, and optionally limits the bandwidth. */
   | {
     readonly kind: "slow";
     readonly delayMs: number;
     readonly jitterMs: number;
     readonly bytesPerSecond?: number;
   }
-  /** Packets are lost with that chance, and TCP has to make up for it; network namespaces only. */
+  /** Drops packets with probability `chance`. Not supported by the proxy. */
   | { readonly kind: "loss"; readonly chance: number }
-  /** Connections are reset at random, on average after `meanMs`; in between all is well. */
+  /** Resets connections at random intervals with the mean `meanMs`. */
   | { readonly kind: "flaky"; readonly meanMs: number }
   /**
-   * Raft frames arrive twice with chance `twice`; with chance `late` a copy arrives again on the next connection
-   * of the link, which the link is reset for about every `renewMs`.
+   * Duplicates Raft frames with probability `twice`, and replays them later on another connection
+   * with probability `late`. Resets the link about every `renewMs` to create new connections.
    */
   | {
     readonly kind: "repeat";
@@ -199,7 +204,7 @@ export type LinkEffect =
     readonly renewMs: number;
   };
 
-/** What a link has done since its start. Only ever grows. */
+/** Cumulative counters of a link. */
 export interface LinkCounters {
   readonly forwardedBytes: number;
   readonly swallowedBytes: number;
@@ -208,113 +213,118 @@ export interface LinkCounters {
   readonly resets: number;
   readonly repeatedFrames: number;
   readonly lateFrames: number;
-  /** Connections that were opened while nothing could pass. */
+  /** Connections that were opened while the link was blocked. */
   readonly refusedConnections: number;
 }
 
-/** The links of a running system. *Contract:* each link has one effect at a time; the last one set counts. */
+/** Fault injection on the links of a running system. Each link has at most one effect at a time. */
 export interface Links {
   readonly net: "proxy" | "netns";
   readonly all: readonly Link[];
-  /** Resolves when the effect is in force; without `effect` the links are as if nothing had been. */
+  /** Replaces the effect on `links` and resolves when it is active. Undefined heals the links. */
   set(links: readonly Link[], effect: LinkEffect | undefined): Promise<void>;
   heal(): Promise<void>;
-  /** Everything that nodes say goes through here: an effect is in force even while they say nothing. */
+  /**
+   * True if all communication uses these links, so that a fault is effective even without traffic.
+   */
   readonly isWhole?: boolean;
-  /** Sum over `links`. */
+  /** Returns the counters summed over `links`. */
   counters(links: readonly Link[]): Promise<LinkCounters>;
   close(): Promise<void>;
 }
 
-/** What a node's machine does to it. A field that is absent is as on a healthy machine. */
+/** Clock and disk faults of one node. An absent field means no fault. */
 export interface MachineSettings {
-  /** Added to the wall clock. */
+  /** Offset added to the wall clock. */
   readonly wallOffsetMs?: number;
-  /** Speed of both clocks, 1 is true. */
+  /** Rate of the wall and monotonic clocks. 1 is real time. */
   readonly clockRate?: number;
-  /** Bytes that the data directory may hold; more is ENOSPC. */
+  /** Size limit of the data directory. Exceeding it fails with ENOSPC. */
   readonly quotaBytes?: number;
-  /** Every sync takes so much longer. */
+  /** Delay added to every fsync. */
   readonly syncDelayMs?: number;
-  /** The next sync fails, and all after it. */
+  /** If true, every fsync fails. */
   readonly syncFails?: boolean;
 }
 
-/** Some settings, to be put in force or back. */
+/** A partial update of the settings. An explicit `undefined` clears a setting. */
 export type MachineChange = {
   readonly [Name in keyof MachineSettings]: MachineSettings[Name] | undefined;
 };
 
-/** What a node's machine did to it since the process started. */
+/** Effects of clock and disk faults since the node's process started. */
 export interface MachineCounters {
-  /** Answers "no space", to writes and to questions for the free space. */
+  /** Number of writes and free-space queries that found the disk full. */
   readonly noSpaceAnswers: number;
   readonly delayedSyncs: number;
   readonly failedSyncs: number;
-  /** The wall clock of the node minus that of the bench. */
+  /** The node's wall clock minus the runner's. */
   readonly wallErrorMs: number;
 }
 
-/** What a power cut took away. */
+/** Unsynced changes affected by a power loss. */
 export interface PowerCutLoss {
   readonly writes: number;
   readonly bytes: number;
   readonly directoryEntries: number;
 }
 
-/** Disks and clocks that can be made to misbehave. */
+/** Clock and disk fault injection. */
 export interface Machines {
-  /**
-   * Changes the named settings of a node's machine, `undefined` meaning as on a healthy one; resolves when the node, if
-   * it runs, goes by them.
-   */
+  /** Updates a node's settings. If the node is running, resolves when it has applied them. */
   steer(node: SystemNode, change: MachineChange): Promise<void>;
   counters(node: SystemNode): Promise<MachineCounters>;
-  /** Kills the node and undoes what it had written and not synced, all or part of it. */
+  /** Kills the node and discards all or some of its unsynced writes. */
   cutPower(node: SystemNode, random: Random): Promise<PowerCutLoss>;
 }
 
-/** Nodes that come and go. */
+/** Cluster reconfiguration operations. */
 export interface Membership {
-  /** Nodes that are not in the cluster and could join it. */
+  /** Nodes that are not members and can join. */
   readonly spares: readonly SystemNode[];
-  /** Starts a spare node and waits until it is a member that serves. */
+  /** Starts a spare node and waits until it is a ready member. */
   join(spare: SystemNode, timeoutMs: number): Promise<void>;
-  /** Drains a member, waits until it holds nothing, stops it and empties its directory. */
+  /** Removes a member, waits until it has left, then stops it and deletes its data. */
   leave(member: SystemNode, timeoutMs: number): Promise<void>;
-  /** Kills a member once it says that it may be stopped, empties its directory, and waits until it is ready again. */
+  /**
+   * Waits until a member is safe to stop, restarts it with an empty disk and waits until it is
+   * ready.
+   */
   replace(member: SystemNode, timeoutMs: number): Promise<void>;
-  /** Waits until every partition has all its replicas, each healthy, and nothing is being moved. */
+  /** Waits until every partition is healthy and fully replicated, with no move in progress. */
   settled(timeoutMs: number): Promise<void>;
-  /** Takes everything off a member, waits until it holds nothing, and gives it work again. */
+  /** Drains a member, waits until it has no replicas, and reactivates it. */
   drain(member: SystemNode, timeoutMs: number): Promise<void>;
-  /** Hands the leadership of some partition over; resolves with what was asked, and whether it was refused. */
+  /**
+   * Transfers the leadership of a random partition. Returns a description of the request and
+   * result.
+   */
   transfer(random: Random): Promise<string>;
-  /** Moves a replica to a node that has none of its partition; resolves as `transfer`. */
+  /** Moves a random replica to another node. Returns a description, as `transfer` does. */
   move(random: Random): Promise<string>;
 }
 
-/** What a nemesis breaks. */
+/** Context in which a nemesis runs. */
 export interface Arena {
   readonly system: System;
   readonly random: Random;
-  /** True when the run ends: waits inside a nemesis end early. */
+  /** Returns true when the run is ending, so that a nemesis can stop waiting. */
   readonly stopped: () => boolean;
 }
 
-/** How long a nemesis lets go and holds on, each drawn from a range. */
+/** Ranges from which the pause before a fault and the fault's duration are drawn. */
 export interface Pace {
   readonly quietMs: readonly [low: number, high: number];
   readonly faultMs: readonly [low: number, high: number];
 }
 
-/** A fault in force. */
+/** An active fault. */
 export interface Strike {
   readonly targets: readonly string[];
   readonly detail: string;
-  /** Asked before the heal, maybe more than once: whether the fault really did something by now, and what. */
+  /** Reports whether and how the fault has taken effect. May be called repeatedly before `heal`. */
   verify(): Bite | Promise<Bite>;
-  /** Ends the fault. *Contract:* idempotent, and complete when it resolves. */
+  /** Ends the fault. Must be idempotent, and the fault must be fully healed when it resolves. */
   heal(): void | Promise<void>;
 }
 
@@ -323,42 +333,42 @@ export interface Bite {
   readonly detail: string;
 }
 
-/** What a nemesis lays hands on. Faults of different layers may be in force at the same time. */
+/** The part of a system that a nemesis affects. Faults in different layers can overlap. */
 export type Layer = "nodes" | "links" | "machines";
 
-/** One way of breaking a system. */
+/** A fault injector, as in Jepsen. */
 export interface Nemesis {
   readonly name: string;
-  /** What it does, in one sentence. */
+  /** One-sentence description. */
   readonly summary: string;
   readonly needs: readonly Ability[];
   readonly layer: Layer;
   readonly pace: Pace;
-  /** Breaks something. Undefined: nothing that could be broken just now. */
+  /** Injects a fault. Returns undefined if no fault is possible right now. */
   strike(arena: Arena): Promise<Strike | undefined>;
 }
 
-/** What is told with the files of a system. Times are those of performance.now() in the runner. */
+/** Input of `System.files`. Times are on the runner's `performance.now()` clock. */
 export interface Story {
   readonly title: string;
   readonly faults: readonly Fault[];
-  /** When clients saw what is wrong; undefined if nothing is. */
+  /** Time at which clients observed a violation, or undefined if there was none. */
   readonly wrongMs: number | undefined;
 }
 
-/** One fault that was done. Times are those of performance.now() in the runner. */
+/** Record of an injected fault. Times are on the runner's `performance.now()` clock. */
 export interface Fault {
-  /** The nemesis's name. */
+  /** Name of the nemesis. */
   readonly kind: string;
   readonly targets: readonly string[];
   readonly atMs: number;
-  /** When it was healed; Infinity while it lasts. */
+  /** Time at which the fault was healed, or Infinity while it is active. */
   readonly untilMs: number;
   readonly bit: boolean;
   readonly detail: string;
 }
 
-/** A way of using a system, as far as the choice of runs needs to know it. */
+/** The metadata of a workload that is needed to plan runs. */
 export interface Workload {
   readonly name: string;
   readonly summary: string;

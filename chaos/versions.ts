@@ -1,8 +1,8 @@
-// What a run was made with, for its report: this repository's state, the operating system, the machine.
+// Describes the environment of a run for its report: Git commit, operating system and CPU count.
 
 const ROOT = decodeURIComponent(new URL("../", import.meta.url).pathname);
 
-/** The commit, with `-dirty` if files differ from it; undefined outside a repository. */
+/** Returns `git describe --dirty` for this checkout, or undefined outside a repository. */
 async function commit(): Promise<string | undefined> {
   try {
     const { success, stdout } = await new Deno.Command("git", {
@@ -12,7 +12,7 @@ async function commit(): Promise<string | undefined> {
     }).output();
     return success ? new TextDecoder().decode(stdout).trim() : undefined;
   } catch {
-    // Without git there is no commit to tell.
+    // Git is not installed.
     return undefined;
   }
 }

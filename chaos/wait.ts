@@ -1,4 +1,4 @@
-// Letting time pass in a run that may be stopped.
+// Interruptible sleep.
 
 import { sleep } from "../scripts/support/wait.ts";
 
@@ -6,7 +6,7 @@ export { sleep, until } from "../scripts/support/wait.ts";
 
 const SLICE_MS = 50;
 
-/** Lets time pass, in slices, so that a stop is seen at once. */
+/** Sleeps for `durationMs`, returning within `SLICE_MS` after `stopped` becomes true. */
 export async function rest(durationMs: number, stopped: () => boolean): Promise<void> {
   const endMs = performance.now() + durationMs;
   for (;;) {

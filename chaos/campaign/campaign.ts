@@ -1,25 +1,27 @@
-// Several runs one after the other: what is planned, what is done, what is left. A campaign keeps its plan beside its
-// reports, so that it can go on after it was stopped. It starts with a canary: a system that is wrong must be caught
-// before any other verdict counts.
+// Planning and bookkeeping for a campaign, which is a sequence of chaos runs.
+//
+// The plan is saved next to the reports so that an interrupted campaign can be resumed. The first
+// run is a canary: a deliberately buggy system that the checker must catch for the campaign to
+// pass.
 
 import type { RunOptions } from "../options.ts";
 import { runName } from "../options.ts";
 import type { RunResults } from "../run_record.ts";
 import type { Valid } from "../outcome.ts";
 
-/** What campaign.json holds. */
+/** Contents of `campaign.json`. */
 export interface CampaignPlan {
   readonly version: 1;
   readonly seed: number;
-  /** First the canary, if there is one. */
+  /** Runs in execution order. The canary, if any, is first. */
   readonly runs: readonly PlannedRun[];
-  /** Runs are left out for which the system does not offer what their clients ask. */
+  /** If true, runs whose workload needs a feature that the system lacks are skipped. */
   readonly byOffers?: boolean;
 }
 
 export interface PlannedRun {
   readonly options: RunOptions;
-  /** It is wrong on purpose: a violation is what is wanted. */
+  /** True if the system is deliberately buggy, so that a violation is the expected result. */
   readonly isCanary: boolean;
 }
 
@@ -31,7 +33,7 @@ export interface FinishedRun {
 const PLAN_FILE = "campaign.json";
 const CANARY_TIME_LIMIT_MS = 6000;
 
-/** The wrong system's run: short, and with the fault that brings its error out. */
+/** Plans a short run of a buggy system, with the nemesis that exposes its bug. */
 function canaryRun(system: string, options: RunOptions): PlannedRun {
   const { ready: _1, leader: _2, maelstrom: _3, consistency: _4, faults: _5, ...own } = options;
   return {
@@ -71,7 +73,7 @@ export function savePlan(plan: CampaignPlan, dir: string): void {
   Deno.writeTextFileSync(`${dir}/${PLAN_FILE}`, JSON.stringify(plan, undefined, 2) + "\n");
 }
 
-/** @throws Error naming the file if there is none, or if it is of another version */
+/** Reads the plan in `dir`. Throws if the file is unreadable or has an unknown version. */
 export function loadPlan(dir: string): CampaignPlan {
   const path = `${dir}/${PLAN_FILE}`;
   let plan: CampaignPlan;
@@ -84,7 +86,7 @@ export function loadPlan(dir: string): CampaignPlan {
   return plan;
 }
 
-/** What an earlier attempt found, if it came to an end; a run that was interrupted is done again. */
+/** Returns the saved results of a completed run, or undefined if the run must be (re)executed. */
 export function resultsIn(dir: string, { options }: PlannedRun): RunResults | undefined {
   try {
     const results: RunResults = JSON.parse(
@@ -97,19 +99,19 @@ export function resultsIn(dir: string, { options }: PlannedRun): RunResults | un
   }
 }
 
-/** A canary is well when it was caught. */
+/** Returns whether the run had the expected result: a violation for a canary, otherwise a pass. */
 export function isWell({ planned, results }: FinishedRun): boolean {
   return planned.isCanary ? results.valid === false : results.valid === true;
 }
 
-/** All runs as one verdict. A canary that was missed makes everything else unknown. */
+/** Combines the verdicts of all runs. A missed canary turns a pass into "unknown". */
 export function campaignVerdict(finished: readonly FinishedRun[], planned: number): Valid {
   const real = finished.filter((one) => !one.planned.isCanary);
   if (real.some(({ results }) => results.valid === false)) return false;
   return finished.length === planned && finished.every(isWell) ? true : "unknown";
 }
 
-/** How long the rest will take, by what the runs so far took beyond their time limits. */
+/** Estimates the remaining time from the time limits plus the mean overhead of completed runs. */
 export function timeLeftMs(
   left: readonly PlannedRun[],
   done: readonly { readonly timeLimitMs: number; readonly tookMs: number }[],

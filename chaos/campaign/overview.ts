@@ -1,5 +1,5 @@
-// A campaign's overview: its verdict in a sentence, the matrix of workloads and nemeses, all runs with filters. One page
-// that opens offline, with links to the reports beside it.
+// Renders a campaign's overview as a self-contained HTML page: a one-sentence verdict, a
+// workload-by-nemesis matrix, and a filterable table of runs that links to their reports.
 
 import { runName } from "../options.ts";
 import { nemesesText } from "../options.ts";
@@ -10,7 +10,7 @@ import { type CampaignPlan, campaignVerdict, type FinishedRun, isWell } from "./
 import { type OverviewRun, startOverview } from "./overview_script.ts";
 import { OVERVIEW_STYLE } from "./overview_style.ts";
 
-/** Columns of the matrix that fit the page. */
+/** Number of matrix columns that fit the page width. */
 const COLUMNS_MAX = 14;
 
 const TONES: Readonly<Record<string, string>> = { caught: "held", missed: "violated" };
@@ -82,7 +82,7 @@ function matrix(runs: readonly OverviewRun[]): string {
   const nemeses = [...new Set(real.map(({ nemesis }) => nemesis))];
   if (workloads.length * nemeses.length < 2) return "";
   if (workloads.length === 1 || nemeses.length === 1) return wall(real, workloads, nemeses);
-  // The longer list goes down the page: across it there is no room for more.
+  // Transpose the matrix if the nemeses do not fit across the page.
   const turned = nemeses.length > COLUMNS_MAX && workloads.length < nemeses.length;
   const [rows, columns] = turned ? [nemeses, workloads] : [workloads, nemeses];
   const head = columns.map((name) => `<th scope="col"><span>${escapeHtml(name)}</span></th>`);
@@ -101,7 +101,7 @@ function matrix(runs: readonly OverviewRun[]): string {
   }</tr></thead><tbody>${body.join("\n")}</tbody></table></div>`;
 }
 
-/** One workload against many nemeses, or the other way round: a field with its name below it for each. */
+/** Renders a grid of labelled cells, for a campaign with only one workload or only one nemesis. */
 function wall(
   runs: readonly OverviewRun[],
   workloads: readonly string[],
@@ -145,7 +145,7 @@ function rowOf(run: OverviewRun): string {
   }<td class="num">${planned ? "" : seconds(run.elapsedMs)}</td></tr>`;
 }
 
-/** The page's HTML. */
+/** Returns the HTML of the overview page. */
 export function overviewPage(plan: CampaignPlan, finished: readonly FinishedRun[]): string {
   const valid = campaignVerdict(finished, plan.runs.length);
   const tone = verdictWord(valid).toLowerCase();

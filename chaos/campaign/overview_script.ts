@@ -1,7 +1,8 @@
 /// <reference lib="dom" />
-// The overview's filters. Runs in the page, embedded by its source text.
+// Browser script for the filters of the campaign overview. The page embeds the source text of
+// `startOverview`, so that function must not refer to anything outside itself.
 
-/** One run as the page knows it. */
+/** Summary of one run, embedded in the page as JSON. */
 export interface OverviewRun {
   readonly name: string;
   readonly href: string;
@@ -9,7 +10,9 @@ export interface OverviewRun {
   readonly workload: string;
   readonly nemesis: string;
   readonly seed: number;
-  /** held, violated, unknown; caught and missed for the canary; planned while it is to come. */
+  /**
+   * `held`, `violated` or `unknown`; `caught` or `missed` for a canary; `planned` if not run yet.
+   */
   readonly state: string;
   readonly reason: string;
   readonly ok: number;
@@ -42,13 +45,13 @@ export function startOverview(): void {
       if (fits) shown++;
     });
     byId("shown").textContent = `${shown} of ${runs.length}`;
-    // A filter can be linked to.
+    // Store the filter in the URL fragment so that it can be linked to.
     const chosen = new page.URLSearchParams({ state, workload, nemesis, search: wanted });
     for (const [name, value] of [...chosen]) if (value === "") chosen.delete(name);
     try {
       page.history.replaceState(null, "", `#${chosen}`);
     } catch {
-      // Pages of some kinds have no address to change.
+      // `replaceState` throws in some contexts, such as sandboxed frames.
     }
   }
 

@@ -1,4 +1,4 @@
-// What the overview's page has beyond the style of all pages.
+// CSS that the campaign overview adds to the shared report stylesheet.
 
 export const OVERVIEW_STYLE = `
 .matrix { width: auto; } .matrix th, .matrix td { border: 0; padding: 5px 6px; } .matrix th[scope=row] { padding: 5px 18px;

@@ -1,4 +1,5 @@
-// A clock that can be set and run fast or slow. Monotonic time never runs back or jumps, whatever the settings.
+// A `Clock` wrapper that injects wall-clock offsets and rate drift. Monotonic time stays continuous
+// and never goes backwards, whatever the settings.
 
 import type { Clock, TimerHandle } from "../../src/platform/ports.ts";
 import type { Machine } from "./machine.ts";
@@ -9,7 +10,10 @@ export class FaultyClock implements Clock {
   #rate = 1;
   #realMs: number;
   #shownMs: number;
-  /** What a wrong rate has added since it was set; a new setting sets the wall clock right first. */
+  /**
+   * Cancels the drift accumulated before the last settings change, so that each change first
+   * corrects the wall clock.
+   */
   #driftFromMs = 0;
 
   constructor(clock: Clock, machine: Machine) {

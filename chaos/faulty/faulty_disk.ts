@@ -1,5 +1,6 @@
-// A disk over a real one that writes down, before each change, how to take it back until a sync has covered it, and
-// that can be full, slow, or fail its syncs. What it loses is decided at the power cut.
+// A `Disk` wrapper that records undo information for every change until an fsync covers it, so that
+// `power_cut.ts` can later discard unsynced changes. It also injects a full disk, slow fsyncs and
+// fsync errors.
 
 import * as fs from "node:fs";
 import { assert } from "../../src/base/assert.ts";
@@ -22,7 +23,7 @@ function usedBytes(folder: string): number {
   return sum;
 }
 
-/** Without the zeros at its end: those need no writing down. */
+/** Returns a copy without trailing zeros, which the journal does not need to store. */
 function trimmed(bytes: Uint8Array): Uint8Array {
   let end = bytes.length;
   while (end > 0 && bytes[end - 1] === 0) end--;
@@ -34,10 +35,10 @@ export class FaultyDisk implements Disk {
   readonly #root: string;
   readonly machine: Machine;
   readonly journal: UndoJournal;
-  /** Writes under way: no sync that begins before they end covers them. */
+  /** Writes in flight. An fsync that starts before a write completes does not cover that write. */
   readonly pending = new Set<Change>();
 
-  /** `disk` is rooted at `root`. */
+  /** `root` must be the root directory of `disk`. */
   constructor(disk: Disk, root: string, machine: Machine, journal: UndoJournal) {
     this.#disk = disk;
     this.#root = root;
@@ -117,9 +118,9 @@ export class FaultyDisk implements Disk {
     return Math.min(freeBytes, leftBytes);
   }
 
-  // ----------------------------------------------------------------------------------- for the files
+  // The following methods are called by `FaultyFile`.
 
-  /** Throws DiskError `no-space` if there is no room for so much more. */
+  /** Throws a `no-space` `DiskError` if growing by `growthBytes` would exceed the quota. */
   grow(path: string, growthBytes: number): void {
     const { quotaBytes } = this.machine.settings;
     if (quotaBytes === undefined || growthBytes <= 0) return;
@@ -128,14 +129,14 @@ export class FaultyDisk implements Disk {
     throw new DiskError("no-space", `Cannot write ${path}: no space left on device (quota)`);
   }
 
-  /** Throws DiskError `io` if syncs fail. */
+  /** Throws an `io` `DiskError` if fsync failures are being injected. */
   failSync(path: string): void {
     if (!this.machine.settings.syncFails) return;
     this.machine.failedSyncs++;
     throw new DiskError("io", `Cannot sync ${path}: input/output error (injected)`);
   }
 
-  /** Takes as long as syncs take; rejects with DiskError `io` if they fail. */
+  /** Waits for the injected fsync delay. Rejects like `failSync` if failures are being injected. */
   async delaySync(path = ""): Promise<void> {
     this.failSync(path);
     const { syncDelayMs = 0 } = this.machine.settings;
@@ -149,7 +150,9 @@ export class FaultyDisk implements Disk {
     this.journal.add({ op, path, folder: folderOf(path) });
   }
 
-  /** Keeps a file that is about to lose its name. */
+  /**
+   * Hard-links a file that is about to be unlinked, so that it can be restored. Returns its inode.
+   */
   #bury(path: string): number {
     const inode = this.#inode(path);
     const grave = gravePath(this.#root, inode);

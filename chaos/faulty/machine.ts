@@ -1,25 +1,25 @@
-// The machine under a faulty node: what it is told in a control file, and what it tells in a status file. Both are
-// replaced as a whole. Looks at the control file a few times a second.
+// File-based control channel between the chaos runner and a faulty node. The node polls a control
+// file for fault settings and writes counters to a status file. Both files are replaced atomically.
 
 import * as fs from "node:fs";
 import type { MachineCounters, MachineSettings } from "../types.ts";
 
-/** The control file: settings, and a number that grows with each change. */
+/** Contents of the control file. `generation` increases with every change. */
 export interface MachineOrder {
   readonly generation: number;
   readonly settings: MachineSettings;
 }
 
-/** The status file. */
+/** Contents of the status file. */
 export interface MachineStatus extends MachineCounters {
-  /** The order that is in force. */
+  /** Generation of the settings that are in effect. */
   readonly generation: number;
   readonly pid: number;
 }
 
 const POLL_MS = 20;
 
-/** Where the two files of a data directory's machine are. */
+/** Returns the paths of the control and status files for a data directory. */
 export function machineFiles(
   dataDir: string,
 ): { readonly control: string; readonly status: string } {
@@ -27,13 +27,13 @@ export function machineFiles(
   return { control: `${base}.machine.json`, status: `${base}.machine.status.json` };
 }
 
-/** Replaces a JSON file in one step. */
+/** Replaces a JSON file atomically. */
 export function writeJson(path: string, value: unknown): void {
   fs.writeFileSync(`${path}.new`, JSON.stringify(value));
   fs.renameSync(`${path}.new`, path);
 }
 
-/** Reads a JSON file; undefined if there is none. */
+/** Reads a JSON file. Returns undefined if the file does not exist. */
 export function readJson<T>(path: string): T | undefined {
   try {
     return JSON.parse(fs.readFileSync(path, "utf8"));
@@ -47,7 +47,7 @@ export class Machine {
   readonly #dataDir: string;
   readonly #onSettings: (() => void)[] = [];
   settings: MachineSettings = {};
-  /** How far the clocks are off now; set by the wrapped clock. */
+  /** Returns the current error of the wall clock. Set by `FaultyClock`. */
   wallErrorMs: () => number = () => 0;
   noSpaceAnswers = 0;
   delayedSyncs = 0;
@@ -60,17 +60,17 @@ export class Machine {
     this.#look();
   }
 
-  /** Calls `listener` after every change of settings. */
+  /** Registers a listener that is called after every settings change. */
   onSettings(listener: () => void): void {
     this.#onSettings.push(listener);
   }
 
-  /** Tells the listeners that the settings are other ones. */
+  /** Notifies the listeners of a settings change. */
   changed(): void {
     for (const listener of this.#onSettings) listener();
   }
 
-  /** Follows the control file from now on, as long as the process lives. */
+  /** Polls the control file until the process exits. */
   follow(): void {
     setInterval(() => this.#look(), POLL_MS);
   }

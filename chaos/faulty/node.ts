@@ -1,5 +1,6 @@
-// A node as src/main.ts starts it, on a machine that misbehaves when it is told to: see machine.ts for the files that
-// steer it, power_cut.ts for what its disk loses. Takes the arguments of src/main.ts; --data must be given.
+// Entry point of a Pontoon node with clock and disk fault injection. It takes the same arguments as
+// `src/main.ts`, but `--data` is required. See `machine.ts` for how faults are controlled, and
+// `power_cut.ts` for the loss of unsynced writes.
 
 import { startNode } from "../../src/main.ts";
 import { FaultyClock } from "./faulty_clock.ts";

@@ -1,5 +1,7 @@
-// What a power cut does to a stopped node's data directory: takes back what no sync had covered, all of it or, as
-// disks do, parts: any sector may have reached the medium in any of its versions, names persist in order up to a point.
+// Simulates power loss by rolling back unsynced changes in a stopped node's data directory.
+//
+// Either all unsynced changes are lost, or a random part of them: each sector independently keeps
+// any one of its versions, and a prefix of the directory operations survives.
 
 import * as fs from "node:fs";
 import type { PowerCutLoss } from "../types.ts";
@@ -14,7 +16,7 @@ import {
 
 const SECTOR_BYTES = 512;
 
-/** Path of every file below `folder`, by inode. */
+/** Maps the inode of every file under `folder` to its path. */
 function filesByInode(folder: string, found = new Map<number, string>()): Map<number, string> {
   for (const entry of fs.readdirSync(folder, { withFileTypes: true })) {
     const path = `${folder}/${entry.name}`;
@@ -24,11 +26,11 @@ function filesByInode(folder: string, found = new Map<number, string>()): Map<nu
   return found;
 }
 
-/** Takes back unsynced writes of one file, newest first. */
+/** Rolls back the unsynced writes of one file, newest first. */
 class FileUndo {
   readonly #descriptor: number;
   readonly #persists: () => boolean;
-  /** Sectors that have reached the medium in a later version: earlier ones don't matter any more. */
+  /** Sectors where a newer write was chosen to survive, so that older writes must not be undone. */
   readonly #settled = new Set<number>();
   #sizeSettled = false;
   lostBytes = 0;
@@ -94,9 +96,10 @@ function undoEntry(dataDir: string, { op, path, from, buried }: EntryChange): vo
 }
 
 /**
- * Cuts the power of a node that has been killed. `random` decides what persists all the same.
+ * Applies a power loss to the data directory of a killed node. `random` selects the unsynced
+ * changes that survive.
  *
- * @returns what was lost; nothing if the directory was not that of a faulty node
+ * @returns counts of the affected changes; all zero if the directory has no undo journal
  */
 export function cutPower(dataDir: string, random: () => number): PowerCutLoss {
   if (!fs.existsSync(unsyncedDirectory(dataDir))) {

@@ -1,14 +1,18 @@
-// What a data directory's files were before each write that no sync has covered yet: a journal beside the directory,
-// written ahead of every change, so that after killing the process the bench can undo what a power cut would have lost.
-// It is never synced itself: it has to survive the process, not the machine.
+// Write-ahead undo log of the unsynced changes in a data directory. After killing a node, the chaos
+// runner uses it to roll back the changes that a power loss could have lost.
+//
+// The log is stored next to the data directory. It is never fsynced, because it has to survive only
+// a process crash.
 
 import { Buffer } from "node:buffer";
 import * as fs from "node:fs";
 
-/** One change of a file or folder that is not durable. Files go by their inode, which outlives renames. */
+/**
+ * An unsynced change to a file or directory. Files are identified by inode, which survives renames.
+ */
 export type Change = DataChange | EntryChange;
 
-/** Bytes `offset` to `offset + lengthBytes` of a file were overwritten, or its size was set to `offset`. */
+/** A write of `lengthBytes` at `offset`, or a truncation to `offset`. */
 export interface DataChange {
   readonly op: "write" | "truncate";
   readonly sequence: number;
@@ -16,26 +20,28 @@ export interface DataChange {
   readonly offset: number;
   readonly lengthBytes: number;
   readonly sizeBefore: number;
-  /** What was at `offset`; what it lacks of the length was zero, or after the end. */
+  /**
+   * Previous contents at `offset`. Omitted trailing bytes were zero or past the end of the file.
+   */
   readonly before: Uint8Array;
 }
 
-/** A name in a folder came, went, or moved. */
+/** A change to a directory entry. */
 export interface EntryChange {
   readonly op: "create" | "mkdir" | "rename" | "remove";
   readonly sequence: number;
   readonly path: string;
-  /** Of a rename: the old name. */
+  /** Source path of a rename. */
   readonly from?: string;
-  /** Of a removal or a rename: the file that lost its name and lies in its grave. */
+  /** Inode of the file that a remove or rename unlinked. The file is preserved at `gravePath`. */
   readonly buried?: number;
-  /** The folder whose sync makes it durable. */
+  /** Directory whose fsync makes the change durable. */
   readonly folder: string;
 }
 
 export type NewChange = Omit<DataChange, "sequence"> | Omit<EntryChange, "sequence">;
 
-/** A sync was done that covered these. */
+/** Journal record stating that an fsync covered the listed changes. */
 interface Settled {
   readonly op: "settled";
   readonly sequences: readonly number[];
@@ -46,18 +52,18 @@ export function isData(change: Change): change is DataChange {
 }
 
 const HEAD_BYTES = 8;
-/** A journal that holds nothing is cut back when it has grown to this. */
+/** File size above which a journal with no outstanding changes is truncated. */
 const IDLE_BYTES_MAX = 1024 * 1024;
-/** A journal is rewritten without what has been settled when it has grown to this. */
+/** File size above which the journal is compacted by dropping synced changes. */
 const BYTES_MAX = 64 * 1024 * 1024;
 const NO_BYTES = new Uint8Array(0);
 
-/** Where the journal of a data directory lives. */
+/** Returns the directory that holds the journal of `dataDir`. */
 export function unsyncedDirectory(dataDir: string): string {
   return `${dataDir.replace(/\/+$/, "")}.unsynced`;
 }
 
-/** Where a file goes that was removed or replaced, until that is durable. */
+/** Returns the path that preserves a removed or replaced file until the removal is durable. */
 export function gravePath(dataDir: string, file: number): string {
   return `${unsyncedDirectory(dataDir)}/grave-${file}`;
 }
@@ -84,7 +90,7 @@ function* records(bytes: Uint8Array): Generator<{ head: Change | Settled; data: 
   for (let at = 0; at + HEAD_BYTES <= bytes.length;) {
     const headEnd = at + HEAD_BYTES + view.getUint32(at);
     const end = headEnd + view.getUint32(at + 4);
-    // The process died while it wrote this one: the change itself was never begun.
+    // The process died while writing this record, so the change itself was never started.
     if (end > bytes.length) return;
     const head = JSON.parse(new TextDecoder().decode(bytes.subarray(at + HEAD_BYTES, headEnd)));
     yield { head, data: bytes.slice(headEnd, end) };
@@ -92,7 +98,7 @@ function* records(bytes: Uint8Array): Generator<{ head: Change | Settled; data: 
   }
 }
 
-/** The changes of one data directory that are not durable, oldest first, in memory and beside it. */
+/** The unsynced changes of one data directory, held in memory and in the journal file. */
 export class UndoJournal {
   readonly dataDir: string;
   readonly #path: string;
@@ -102,7 +108,7 @@ export class UndoJournal {
   #sizeBytes = 0;
   #rewriteAtBytes = BYTES_MAX;
 
-  /** Opens the journal and takes up what an earlier process left. */
+  /** Opens the journal and loads any changes left by a previous process. */
   constructor(dataDir: string) {
     this.dataDir = dataDir;
     fs.mkdirSync(unsyncedDirectory(dataDir), { recursive: true });
@@ -111,12 +117,12 @@ export class UndoJournal {
     this.#load(fs.readFileSync(this.#path));
   }
 
-  /** Oldest first. */
+  /** Unsynced changes, oldest first. */
   get changes(): readonly Change[] {
     return this.#changes;
   }
 
-  /** Writes a change down, before it is made. */
+  /** Records a change. Must be called before the change is made. */
   add(change: NewChange): Change {
     const numbered = { ...change, sequence: ++this.#sequence } as Change;
     this.#changes.push(numbered);
@@ -124,7 +130,7 @@ export class UndoJournal {
     return numbered;
   }
 
-  /** A sync has covered `changes`. */
+  /** Marks `changes` as durable after an fsync. */
   settle(changes: readonly Change[]): void {
     if (changes.length === 0) return;
     const sequences = changes.map(({ sequence }) => sequence);
@@ -138,7 +144,7 @@ export class UndoJournal {
     if (this.#sizeBytes > this.#rewriteAtBytes) this.#rewrite();
   }
 
-  /** Forgets everything: the directory is as the power cut left it. */
+  /** Discards all changes. Called after a power loss has been applied. */
   clear(): void {
     this.#changes = [];
     this.#dropGraves();
@@ -161,14 +167,14 @@ export class UndoJournal {
     this.#rewrite();
   }
 
-  /** Returns the files that are gone for good. */
+  /** Drops the given changes and returns the inodes whose removal is now durable. */
   #settle(sequences: ReadonlySet<number>): Set<number> {
     const gone = new Set<number>();
     for (const change of this.#changes) {
       if (isData(change) || change.buried === undefined) continue;
       if (sequences.has(change.sequence)) gone.add(change.buried);
     }
-    // What had been written to those does not matter any more, and their inodes may become other files'.
+    // Also drop the writes to those files, because their inodes may be reused.
     this.#changes = this.#changes.filter((change) =>
       !sequences.has(change.sequence) && !(isData(change) && gone.has(change.file))
     );
@@ -179,7 +185,7 @@ export class UndoJournal {
     fs.rmSync(gravePath(this.dataDir, file), { force: true });
   }
 
-  /** Drops the graves that no change speaks of any more. */
+  /** Deletes the preserved files that no outstanding change refers to. */
   #dropGraves(): void {
     const kept = new Set(this.#changes.map((change) => isData(change) ? undefined : change.buried));
     for (const name of fs.readdirSync(unsyncedDirectory(this.dataDir))) {
@@ -188,7 +194,9 @@ export class UndoJournal {
     }
   }
 
-  /** Never in place: until the rename the old journal holds. */
+  /**
+   * Compacts the journal into a new file and renames it, so that a crash leaves a valid journal.
+   */
   #rewrite(): void {
     const whole = Buffer.concat(this.#changes.map(encodeChange));
     fs.writeFileSync(`${this.#path}.new`, whole);

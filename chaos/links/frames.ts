@@ -1,12 +1,12 @@
-// Cuts the stream of a Pontoon peer link into whole frames, by the header alone; payloads stay as they are. Layout and
-// header check: src/transport/PROTOCOL.md, "Frames". Must never pass on part of a frame.
+// Splits the byte stream of a Pontoon peer connection into frames, so that the proxy can duplicate
+// and replay complete frames. Only headers are parsed. See "Frames" in `src/transport/PROTOCOL.md`.
 
 export const FRAME_HEADER_BYTES = 12;
 
-/** The frame types that a link treats in a way of its own. */
+/** Frame types that the proxy distinguishes. */
 export const FrameType = { lastOfHandshake: 15, raft: 32 } as const;
 
-/** One whole frame, header included. */
+/** A complete frame, including its header. */
 export interface PeerFrame {
   readonly type: number;
   readonly bytes: Uint8Array;
@@ -18,21 +18,26 @@ function headerCheck(lengthBytes: number, type: number, flags: number): number {
   return Math.imul(lengthBytes ^ (type << 24) ^ (flags << 16) ^ 0x504e_544e, 0x9e37_79b1) >>> 16;
 }
 
-/** A byte stream on its way to becoming frames. Throws Error at a header that is none; the link is then lost. */
+/**
+ * Incremental frame parser. Throws on an invalid header, after which the connection is unusable.
+ */
 export class FrameSplitter {
   #rest: Uint8Array = new Uint8Array(0);
-  /** Bytes of `#rest` that must be there before it is worth looking again. */
+  /** Number of pending bytes needed before parsing can make progress. */
   #neededBytes = FRAME_HEADER_BYTES;
-  /** Pieces after `#rest`, joined only when a frame is complete: a large frame comes in many. */
+  /**
+   * Chunks that follow `#rest`. They are joined only when a frame is complete, to avoid copying a
+   * large frame repeatedly.
+   */
   #pieces: Uint8Array[] = [];
   #pieceBytes = 0;
 
-  /** Bytes that have come and are not yet part of a returned frame. */
+  /** Bytes received but not yet returned in a frame. */
   get pendingBytes(): number {
     return this.#rest.length + this.#pieceBytes;
   }
 
-  /** The frames that `chunk` completes. The chunk belongs to the splitter from now on. */
+  /** Takes ownership of `chunk` and returns the frames that it completes. */
   push(chunk: Uint8Array): PeerFrame[] {
     this.#pieces.push(chunk);
     this.#pieceBytes += chunk.length;
@@ -51,7 +56,7 @@ export class FrameSplitter {
     return frames;
   }
 
-  /** Length of the frame at `at`, or of a header if that is not there yet. */
+  /** Returns the length of the frame at `at`, or the header length if the header is incomplete. */
   #frameBytes(at: number): number {
     if (this.#rest.length - at < FRAME_HEADER_BYTES) return FRAME_HEADER_BYTES;
     const view = new DataView(this.#rest.buffer, this.#rest.byteOffset + at, FRAME_HEADER_BYTES);

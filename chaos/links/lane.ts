@@ -1,5 +1,6 @@
-// One direction of one proxied connection: a queue of pieces, each with the time at which it may go on. Order is kept
-// whatever happens; what is swallowed is gone and taints the connection.
+// FIFO delay queue for one direction of a proxied TCP connection. Each chunk has a delivery time,
+// and chunks are never reordered. Dropping bytes taints the connection, which is then reset when
+// the link heals.
 
 import type { Socket } from "node:net";
 import type { LinkEffect, Random } from "../types.ts";
@@ -9,34 +10,34 @@ import type { LateFrames } from "./late_frames.ts";
 
 export type Direction = "forward" | "backward";
 
-/** More waiting bytes than this, and the sender is no longer read from. */
+/** Queue size above which the proxy stops reading from the sender (backpressure). */
 const QUEUE_BYTES_MAX = 32 * 1024 * 1024;
 
-/** Whether bytes of that direction vanish under `effect`. */
+/** Returns whether `effect` drops the bytes that travel in `direction`. */
 export function swallows(effect: LinkEffect | undefined, direction: Direction): boolean {
   if (effect?.kind !== "blackhole") return false;
   const which = effect.direction ?? "both";
   return which === "both" || which === direction;
 }
 
-/** What a lane needs to know of its link and connection. */
+/** The link and connection state that a lane depends on. */
 export interface LaneHost {
   readonly effect: LinkEffect | undefined;
   readonly counters: MutableCounters;
   readonly late: LateFrames;
-  /** Set for the lane whose bytes are Pontoon's frames. */
+  /** True if the forward direction carries Pontoon peer frames. */
   readonly framed: boolean;
   readonly random: Random;
-  /** Bytes were lost: the connection must not go on once the link is healed. */
+  /** Records that bytes were dropped, so that the connection is reset when the link heals. */
   taint(): void;
-  /** The stream can't be followed any more. */
+  /** Aborts the connection because its frames cannot be parsed. */
   fail(): void;
 }
 
 interface Piece {
-  /** Undefined: the end of the stream. */
+  /** Data to send, or undefined for the end of the stream. */
   readonly bytes: Uint8Array | undefined;
-  /** By performance.now(); Infinity while the link holds. */
+  /** Delivery time on the `performance.now()` clock. Infinity under the `hold` effect. */
   dueMs: number;
 }
 
@@ -65,7 +66,7 @@ export class Lane {
     });
   }
 
-  /** Takes what the sender sent. */
+  /** Accepts a chunk from the sender. */
   take(chunk: Uint8Array): void {
     const { effect, counters } = this.#host;
     if (swallows(effect, this.#direction)) {
@@ -83,13 +84,13 @@ export class Lane {
     for (const frame of frames) this.#takeFrame(frame);
   }
 
-  /** The sender is done. The receiver is not told while the link swallows. */
+  /** Forwards the end of the stream, unless the link is a blackhole. */
   end(): void {
     if (swallows(this.#host.effect, this.#direction)) this.#host.taint();
     else this.#enqueue(undefined);
   }
 
-  /** The link's effect is another one: what it held back may go. */
+  /** Makes all queued chunks due now. Called when the link's effect changes. */
   release(): void {
     for (const piece of this.#queue) piece.dueMs = 0;
     this.#lastDueMs = 0;
@@ -120,7 +121,7 @@ export class Lane {
     }
   }
 
-  /** Whether the handshake is over: only then may frames of other connections join. */
+  /** True after the handshake. Frames from other connections may be injected only then. */
   get established(): boolean {
     return this.#established;
   }
@@ -142,7 +143,7 @@ export class Lane {
     const passageMs = effect.delayMs + random() * effect.jitterMs;
     const transferMs = 1000 * lengthBytes / (effect.bytesPerSecond ?? Infinity);
     const nowMs = performance.now();
-    // A piece leaves when the one before it has: that is what a bandwidth and an order mean.
+    // A chunk cannot leave before its predecessor. This preserves order and enforces the bandwidth.
     this.#lastDueMs = Math.max(nowMs + passageMs, Math.max(this.#lastDueMs, nowMs) + transferMs);
     return this.#lastDueMs;
   }
@@ -156,7 +157,7 @@ export class Lane {
         if (leftMs < Infinity) this.#timer = setTimeout(() => this.#pump(), leftMs);
         break;
       }
-      // Out of the queue first: a socket may call back while it is written to.
+      // Dequeue first, because a socket write may call back into this method.
       this.#queue.shift();
       this.#send(head.bytes);
     }

@@ -1,9 +1,10 @@
-// Copies of Raft frames on their way to one node, to be delivered again later on a connection other than their own:
-// a later one of the same link, or one of another node. Bounded; the oldest go first.
+// Replay buffer for the Raft frames addressed to one node. A copy is redelivered later on a
+// different connection: either a newer one of the same link, or one from another node. When the
+// buffer is full, the oldest copies are dropped.
 
 import type { Random } from "../types.ts";
 
-/** A connection as far as it matters here. */
+/** The part of a lane that this buffer uses. */
 interface Lane {
   readonly established: boolean;
 }
@@ -17,7 +18,7 @@ interface LateFrame {
 const FRAMES_MAX = 256;
 const BYTES_MAX = 4 * 1024 * 1024;
 const LATENESS_MS_MAX = 3000;
-/** Delivered together at most: a flood would be another fault. */
+/** Maximum number of frames replayed in one burst, because a flood would be a different fault. */
 const BATCH_MAX = 8;
 
 export class LateFrames {
@@ -29,7 +30,7 @@ export class LateFrames {
     this.#random = random;
   }
 
-  /** Keeps a copy that came by `origin`. */
+  /** Stores a copy of a frame that was sent on `origin`. */
   keep(origin: Lane, bytes: Uint8Array): void {
     const dueMs = performance.now() + this.#random() * LATENESS_MS_MAX;
     this.#frames.push({ origin, bytes, dueMs });
@@ -39,7 +40,7 @@ export class LateFrames {
     }
   }
 
-  /** Takes out what may be delivered on `lane` now. */
+  /** Removes and returns the frames that are due for replay on `lane`. */
   dueFor(lane: Lane): Uint8Array[] {
     if (this.#frames.length === 0 || !lane.established) return [];
     const nowMs = performance.now();

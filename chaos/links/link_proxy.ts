@@ -1,4 +1,4 @@
-// One directed link inside the proxy: its listener, its open connections, and the effect that rules over them.
+// TCP proxy for one directed link. Owns the listener, the open connections and the current fault.
 
 import { createServer, type Server, type Socket } from "node:net";
 import type { LinkEffect, Random } from "../types.ts";
@@ -8,14 +8,14 @@ import type { LateFrames } from "./late_frames.ts";
 import { noCounters, type ProxiedLink } from "./messages.ts";
 import { Relay, type RelayLink } from "./relay.ts";
 
-/** Value of a header line in the head of a request, lower case; undefined if it is not in these bytes. */
+/** Returns the lowercased value of an HTTP request header, or undefined if `chunk` lacks it. */
 function headerIn(chunk: Uint8Array, header: string): string | undefined {
   const text = new TextDecoder("latin1").decode(chunk.subarray(0, HEAD_BYTES_MAX));
   const line = text.split("\r\n").find((one) => one.toLowerCase().startsWith(`${header}:`));
   return line?.slice(header.length + 1).trim().toLowerCase();
 }
 
-/** How much of what comes is searched for a header line. */
+/** Number of bytes at the start of a chunk that are searched for a header. */
 const HEAD_BYTES_MAX = 8192;
 
 export class LinkProxy implements RelayLink {
@@ -25,7 +25,7 @@ export class LinkProxy implements RelayLink {
   readonly random: Random;
   readonly #link: ProxiedLink;
   readonly #relays = new Set<Relay>();
-  /** Connections that were accepted while nothing passed; they get no answer. */
+  /** Connections accepted during a blackhole. They never get a response. */
   readonly #stranded = new Set<Socket>();
   readonly #server: Server;
   #effect: LinkEffect | undefined;
@@ -34,8 +34,9 @@ export class LinkProxy implements RelayLink {
   readonly recognise?: RelayLink["recognise"];
 
   /**
-   * `late` holds what is to reach the link's acceptor late, by whatever link. `siblings` share the link's address: their
-   * connections come in here, and go to the one whose dialler is recognised.
+   * @param late replay buffer shared by all links to the same node
+   * @param siblings links that share this listen address, by dialler header value. This proxy
+   * accepts their connections and hands each one over when its dialler is identified.
    */
   constructor(
     link: ProxiedLink,
@@ -60,7 +61,7 @@ export class LinkProxy implements RelayLink {
     return this.#effect;
   }
 
-  /** Resolves when the link listens; rejects if its address is taken. */
+  /** Starts listening. Rejects if the address is in use. */
   listen(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#server.once("error", reject);
@@ -68,7 +69,7 @@ export class LinkProxy implements RelayLink {
     });
   }
 
-  /** Puts an effect in force instead of the one before. */
+  /** Replaces the link's effect. Undefined heals the link. */
   set(effect: LinkEffect | undefined): void {
     this.#effect = effect;
     clearTimeout(this.#resetTimer);
@@ -111,7 +112,7 @@ export class LinkProxy implements RelayLink {
     near.on("close", () => this.#stranded.delete(near));
   }
 
-  /** What was swallowed is lost: no stream that missed it may go on. */
+  /** Resets the connections that lost bytes, because a TCP stream cannot continue after a gap. */
   #resetTainted(): void {
     for (const relay of [...this.#relays].filter(({ tainted }) => tainted)) this.#reset(relay);
     for (const near of this.#stranded) near.resetAndDestroy();
@@ -126,7 +127,7 @@ export class LinkProxy implements RelayLink {
     relay.reset();
   }
 
-  /** Waits are exponential, so that no moment is safer than another. */
+  /** Resets all connections at exponentially distributed intervals (a Poisson process). */
   #resetAtRandom(meanMs: number): void {
     const waitMs = -Math.log(1 - this.random()) * meanMs;
     this.#resetTimer = setTimeout(() => {

@@ -1,23 +1,24 @@
-// What the bench and its proxy process say to each other: one JSON document a line, requests on the proxy's standard
-// input, answers on its standard output, in the order of the requests. The end of standard input ends the proxy.
+// Control protocol between the chaos runner and the proxy process: newline-delimited JSON, with
+// requests on the proxy's stdin and responses, in the same order, on its stdout. The proxy exits
+// when stdin closes.
 
 import type { LinkCounters, LinkEffect } from "../types.ts";
 
-/** A link as the proxy is told of it. */
+/** Configuration of one proxied link. */
 export interface ProxiedLink {
   readonly from: string;
   readonly to: string;
   /** HOST:PORT to listen on. */
   readonly listen: string;
-  /** HOST:PORT to dial for each connection. */
+  /** HOST:PORT to forward each connection to. */
   readonly target: string;
-  /** The stream from dialler to acceptor is made of Pontoon's frames. */
+  /** True if the stream from dialler to acceptor consists of Pontoon peer frames. */
   readonly framed: boolean;
-  /** Set where links share `listen`: the header line of HTTP by which their diallers are told apart. */
+  /** HTTP header that identifies the dialler. Set when several links share `listen`. */
   readonly dialler?: { readonly header: string; readonly value: string };
 }
 
-/** The proxy's first line, once every link listens. */
+/** First message from the proxy, sent when every link is listening. */
 export interface ProxyReady {
   readonly ready: true;
 }
@@ -25,7 +26,7 @@ export interface ProxyReady {
 export type ProxyRequest =
   | {
     readonly do: "set";
-    /** Places in the list of links. */
+    /** Indexes into the list of links. */
     readonly links: readonly number[];
     readonly effect: LinkEffect | undefined;
   }

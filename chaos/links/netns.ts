@@ -1,23 +1,27 @@
-// Real network namespaces as a cluster's network: one for each node, joined by a bridge, with addresses of the bench's
-// own; needs Linux and root. All names carry the process id of the bench that made them, so that those of a bench that
-// died can be told and removed by the next one. Touches nothing that it did not name itself.
+// Builds a test network from Linux network namespaces: one per node, joined by a bridge. Requires
+// root.
+//
+// Every name contains the PID of the runner that created it, so that a later runner can remove the
+// leftovers of a crashed one. Resources with other names are never touched.
 
 import { existsSync } from "node:fs";
 import { run } from "../../scripts/support/run.ts";
 
-/** Beginning of every name: namespaces, links, the nftables table. Short, as names of links may have 15 characters. */
+/**
+ * Prefix of all namespace, interface and table names. Interface names are limited to 15 characters.
+ */
 const PREFIX = "pnt";
 
-/** A run's network. */
+/** The network of one run. */
 export interface Network {
   readonly tag: string;
-  /** Address of the bench itself. */
+  /** IP address of the chaos runner on the bridge. */
   readonly hostAddress: string;
-  /** By node name. */
+  /** IP addresses by node name. */
   readonly addresses: ReadonlyMap<string, string>;
 }
 
-/** Why namespaces can't be used here; undefined if they can. */
+/** Returns why namespaces are unavailable on this machine, or undefined if they are available. */
 export function netnsObstacle(): string | undefined {
   if (Deno.build.os !== "linux") return "network namespaces need Linux";
   if (Deno.uid() !== 0) return "network namespaces need root";
@@ -27,7 +31,7 @@ export function netnsObstacle(): string | undefined {
   return missing === undefined ? undefined : `network namespaces need the program ${missing}`;
 }
 
-/** Name of a node's namespace. */
+/** Returns the namespace name of the node with index `place`. */
 export function namespaceOf(tag: string, place: number): string {
   return `${tag}n${place}`;
 }
@@ -36,7 +40,7 @@ function tagOf(pid: number): string {
   return `${PREFIX}${pid.toString(36)}_`;
 }
 
-/** The process that a name of ours carries. */
+/** Returns the PID encoded in a name, or undefined if this module did not create the name. */
 function pidOf(name: string): number | undefined {
   const match = new RegExp(`^${PREFIX}([0-9a-z]{1,5})_(?:[nhc]\\d+|b|t)$`).exec(name);
   return match === null ? undefined : parseInt(match[1]!, 36);
@@ -70,26 +74,26 @@ async function ours(): Promise<Leftover[]> {
   ].filter(({ name }) => pidOf(name) !== undefined);
 }
 
-/** Removes what `owned` says of all that carries our names. */
+/** Removes the resources whose creator's PID satisfies `owned`. */
 async function removeOurs(owned: (pid: number) => boolean): Promise<void> {
   for (const { name, remove: [program, ...args] } of await ours()) {
     if (!owned(pidOf(name)!)) continue;
-    // The end of one takes others with it: a namespace its links, one end of a pair the other.
+    // The resource may be gone already: deleting a namespace or one end of a veth pair cascades.
     await run(program, args).catch(() => {});
   }
 }
 
-/** Removes what benches that are gone have left. */
+/** Removes the resources of runners that no longer exist. */
 export async function removeLeftovers(): Promise<void> {
   await removeOurs((pid) => !existsSync(`/proc/${pid}`));
 }
 
-/** Removes the network of this process. */
+/** Removes the network that this process created. */
 export async function removeNetwork(): Promise<void> {
   await removeOurs((pid) => pid === Deno.pid);
 }
 
-/** The first network of 10.213.0.0/16 that this machine has no route to. */
+/** Returns the first /24 in 10.213.0.0/16 that is absent from the routing table. */
 async function freeNet(): Promise<string> {
   const routes = await run("ip", ["route", "show"]);
   for (let i = 0; i < 256; i++) {
@@ -99,8 +103,8 @@ async function freeNet(): Promise<string> {
 }
 
 /**
- * Makes a namespace for each of `names`. Packets between them go through one table of the bridge, `TAGt`, whose only
- * chain is empty: faults are rules in it.
+ * Creates a bridge and one namespace for each of `names`. `NetnsLinks` injects faults by adding
+ * nftables rules to the bridge.
  */
 export async function createNetwork(names: readonly string[]): Promise<Network> {
   await removeLeftovers();

@@ -1,5 +1,6 @@
-// Links as rules of nftables on the bridge between network namespaces: packets are dropped, all or some, one way or both.
-// What TCP makes of that is the kernel's business, as in a real network. Delays need what this has not: a proxy.
+// Implements `Links` with nftables rules on the bridge between network namespaces. Rules drop all
+// or some packets, in one or both directions, and the kernel's TCP stack reacts as on a real
+// network. Delays are not supported; they require the proxy.
 
 import { run } from "../../scripts/support/run.ts";
 import { CLIENT } from "../systems/places.ts";
@@ -11,7 +12,7 @@ interface NftCounter {
   readonly counter?: { readonly name: string; readonly bytes: number; readonly packets: number };
 }
 
-/** Every path a packet takes over the bridge: between ports, to the bench, from the bench. */
+/** Bridge hooks for traffic between nodes, to the runner and from the runner. */
 const HOOKS = ["forward", "input", "output"] as const;
 
 export class NetnsLinks implements Links {
@@ -26,7 +27,7 @@ export class NetnsLinks implements Links {
     this.#effects = all.map(() => undefined);
   }
 
-  /** Puts an empty table on the network's bridge. */
+  /** Creates an nftables table with counters and no rules. */
   static async start(network: Network, all: readonly Link[]): Promise<NetnsLinks> {
     const links = new NetnsLinks(network, all);
     const counters = all.map((_, place) => `counter l${place} { }`);
@@ -44,7 +45,7 @@ export class NetnsLinks implements Links {
     for (const link of links) this.#effects[this.#placeOf(link)] = effect;
     const rules = this.all.flatMap((link, place) => this.#rulesOf(link, place));
     const table = this.#table;
-    // One transaction: no packet sees half of it.
+    // Apply all rules in one nftables transaction, so that no packet sees a partial update.
     await this.#nft(
       HOOKS.flatMap((hook) => [
         `flush chain bridge ${table} ${hook}`,
@@ -91,7 +92,8 @@ export class NetnsLinks implements Links {
     const direction = effect.kind === "blackhole" ? effect.direction ?? "both" : "both";
     const ways: [string, string][] = [];
     if (direction !== "backward") ways.push([from, to]);
-    // What a node says to another has a link of its own; what it says to clients has not.
+    // Each direction between two nodes is a separate link, but a client link covers both
+    // directions.
     if (direction === "backward" || (direction === "both" && from === CLIENT)) {
       ways.push([to, from]);
     }

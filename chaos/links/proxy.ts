@@ -1,5 +1,6 @@
-// The proxy process: stands in every link of one cluster and does to it what the bench says. Argument: a JSON document
-// {seed, links}. Talks as messages.ts says; ends with its standard input, and all connections with it.
+// Entry point of the fault-injecting TCP proxy, which carries every link of one cluster. It takes a
+// `ProxyConfig` as a JSON argument, speaks the protocol in `messages.ts`, and exits when stdin
+// closes.
 
 import { TextLineStream } from "@std/streams";
 import { seededRandom } from "../random.ts";
@@ -14,7 +15,7 @@ import {
   type ProxyRequest,
 } from "./messages.ts";
 
-/** Argument of the process. */
+/** The command-line argument of the proxy process. */
 export interface ProxyConfig {
   readonly seed: number;
   readonly links: readonly ProxiedLink[];
@@ -37,7 +38,7 @@ function execute(links: readonly LinkProxy[], request: ProxyRequest): ProxyAnswe
   return { ok: true, counters };
 }
 
-/** The links of each shared address, by the value that tells their dialler. */
+/** Groups the links that share a listen address, indexed by their dialler header value. */
 function sharedAddresses(
   configs: readonly ProxiedLink[],
   links: readonly LinkProxy[],
@@ -58,7 +59,7 @@ async function main(): Promise<void> {
   const links = config.links.map((link) => new LinkProxy(link, late.get(link.to)!, random));
   const fronts = links.filter((_, place) => config.links[place]!.dialler === undefined);
   for (const [listen, siblings] of sharedAddresses(config.links, links)) {
-    // A connection whose dialler is not known yet passes: it has not sent anything that counts.
+    // No fault applies to a connection until its dialler is identified.
     const { to, target, dialler } = config.links.find((link) => link.listen === listen)!;
     const unknown = { from: "", to, listen, target, framed: false, dialler: dialler! };
     fronts.push(new LinkProxy(unknown, late.get(to)!, random, siblings));

@@ -1,5 +1,5 @@
-// The bench's side of the proxy: starts the process, speaks to it, and knows which link is which. Must end the process
-// whatever happens: its standard input is its lifeline.
+// Implements `Links` by starting and controlling the proxy process (`proxy.ts`). The proxy exits
+// when its stdin closes, so it cannot outlive the runner.
 
 import { TextLineStream } from "@std/streams";
 import type { Link, LinkCounters, LinkEffect, Links } from "../types.ts";
@@ -7,7 +7,7 @@ import type { ProxiedLink, ProxyAnswer, ProxyReady, ProxyRequest } from "./messa
 
 const SCRIPT = decodeURIComponent(new URL("./proxy.ts", import.meta.url).pathname);
 const CONFIG = decodeURIComponent(new URL("../../deno.json", import.meta.url).pathname);
-/** Longest wait for an answer; the proxy does nothing that takes time. */
+/** Timeout for a response from the proxy. No request involves slow work. */
 const ANSWER_TIMEOUT_MS = 10_000;
 
 export class ProxyLinks implements Links {
@@ -26,7 +26,7 @@ export class ProxyLinks implements Links {
       .pipeThrough(new TextLineStream()).getReader();
   }
 
-  /** Starts a proxy in `links`; resolves when every link listens. */
+  /** Starts a proxy for `links` and waits until every link is listening. */
   static async start(links: readonly ProxiedLink[], seed: number): Promise<ProxyLinks> {
     const child = new Deno.Command(Deno.execPath(), {
       args: ["run", "--quiet", "--no-prompt", "--config", CONFIG, "--allow-net", SCRIPT].concat(
@@ -46,7 +46,6 @@ export class ProxyLinks implements Links {
     }
   }
 
-  /** Process id of the proxy. */
   get pid(): number {
     return this.#child.pid;
   }
@@ -68,7 +67,7 @@ export class ProxyLinks implements Links {
     try {
       this.#child.kill("SIGKILL");
     } catch {
-      // It ended by itself.
+      // The process has already exited.
     }
     await this.#child.status;
     await this.#writer.close().catch(() => {});
@@ -83,7 +82,7 @@ export class ProxyLinks implements Links {
     });
   }
 
-  /** One request at a time: answers come in the order of the requests. */
+  /** Sends a request after the previous one has completed, since responses carry no ID. */
   #ask(request: ProxyRequest): Promise<ProxyAnswer & { ok: true }> {
     const asked = this.#turn.then(async () => {
       await this.#writer.write(new TextEncoder().encode(`${JSON.stringify(request)}\n`));

@@ -1,15 +1,15 @@
-// One connection through a link: the dialler's socket, the acceptor's, a lane each way. Ends and resets go through
-// like bytes do, in order, and not at all while the link swallows.
+// One proxied TCP connection: two sockets and a `Lane` for each direction. End of stream is
+// forwarded in order with the data. Neither a close nor a reset is forwarded during a blackhole.
 
 import { connect, type Socket } from "node:net";
 import { Lane, type LaneHost, swallows } from "./lane.ts";
 
-/** What a relay knows of the link that it belongs to. */
+/** The interface of a link, as seen by its relays. */
 export interface RelayLink
   extends Pick<LaneHost, "effect" | "counters" | "late" | "framed" | "random"> {
-  /** Looks at what the dialler sent: it may show that the relay belongs to another link, which then takes it. */
+  /** Inspects data from the dialler, and moves the relay to the link that the data identifies. */
   readonly recognise?: (relay: Relay, chunk: Uint8Array) => void;
-  /** The relay is gone. */
+  /** Called when the relay has closed. */
   closed(relay: Relay): void;
 }
 
@@ -21,7 +21,7 @@ export class Relay implements LaneHost {
   #tainted = false;
   #closed = false;
 
-  /** `near` has been accepted; the target is dialled at once. */
+  /** Takes the accepted socket `near` and connects to `target` immediately. */
   constructor(
     link: RelayLink,
     near: Socket,
@@ -59,7 +59,7 @@ export class Relay implements LaneHost {
     return this.#link.random;
   }
 
-  /** Some of its bytes were swallowed: it can't go on when the link is healed. */
+  /** True if bytes were dropped, so that the connection must be reset when the link heals. */
   get tainted(): boolean {
     return this.#tainted;
   }
@@ -68,7 +68,7 @@ export class Relay implements LaneHost {
     this.#tainted = true;
   }
 
-  /** Belongs to `link` from now on. */
+  /** Reassigns the relay to `link`. */
   moveTo(link: RelayLink): void {
     this.#link = link;
   }
@@ -77,12 +77,12 @@ export class Relay implements LaneHost {
     this.reset();
   }
 
-  /** The link's effect has changed. */
+  /** Flushes both lanes. Called when the link's effect changes. */
   release(): void {
     for (const lane of this.#lanes) lane.release();
   }
 
-  /** Ends both connections with a TCP reset. */
+  /** Closes both sockets with a TCP reset. */
   reset(): void {
     if (this.#closed) return;
     this.#closed = true;
@@ -98,7 +98,7 @@ export class Relay implements LaneHost {
       if (!this.#closed) lane.take(chunk);
     });
     socket.on("end", () => lane.end());
-    // An error is always followed by a close.
+    // A `close` event always follows an error.
     socket.on("error", () => {});
     socket.on("close", (failed: boolean) => this.#socketClosed(failed));
   }
@@ -113,7 +113,7 @@ export class Relay implements LaneHost {
     }
   }
 
-  /** Whether news of one end must not reach the other now. */
+  /** True if a close on one side must currently be hidden from the other side. */
   get #silent(): boolean {
     const { effect } = this.#link;
     return effect?.kind === "hold" || swallows(effect, "forward") || swallows(effect, "backward");

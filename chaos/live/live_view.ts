@@ -1,14 +1,14 @@
-// What a run looks like while it goes on: a few lines that renew themselves on a terminal, one plain line a second
-// anywhere else. Only ever reads.
+// Live progress display for a run. On a terminal it redraws a few lines in place; otherwise it
+// prints one plain line per second.
 
 import { escapeControls } from "../../checker/mod.ts";
 import { stripVTControlCharacters } from "node:util";
 import { counted, number } from "../report/words.ts";
 import type { RunView } from "../run.ts";
 
-/** Where lines go. */
+/** Output device. */
 export interface Screen {
-  /** Whether lines can be taken back. */
+  /** True if the device supports erasing lines. */
   readonly isTerminal: boolean;
   readonly columns: number;
   write(text: string): void;
@@ -41,7 +41,7 @@ export function consoleScreen(): Screen {
   };
 }
 
-/** Operations decided a second, lately. */
+/** Returns successful operations per second over the last `RATE_WINDOW_MS`. */
 export function recentRate(view: RunView): number {
   const windowMs = Math.min(RATE_WINDOW_MS, view.elapsedMs);
   if (windowMs <= 0) return 0;
@@ -59,13 +59,13 @@ export function faultText({ faults }: Pick<RunView, "faults">): string {
   return active.map(({ kind, targets }) => `${kind} ${targets.join(",")}`).join("; ");
 }
 
-/** Nothing where no leader was ever told: not every system has one, or says so. */
+/** Describes the leader. Empty if none was ever seen, since not every system reports one. */
 function leaderText({ leader, term, elections }: RunView): string {
   if (leader === undefined && elections === 0) return "";
   return leader === undefined ? "no leader seen" : `leader ${leader} (term ${term})`;
 }
 
-/** One line that stands by itself. */
+/** Formats the progress line for non-terminal output. */
 export function plainLine(view: RunView): string {
   const { ok, fail, info } = view.counts;
   const broken = faultText(view);
@@ -78,7 +78,7 @@ export function plainLine(view: RunView): string {
   ].filter((part) => part !== "").join("; ");
 }
 
-/** The lines of a terminal. */
+/** Formats the progress lines for a terminal. */
 export function terminalLines(view: RunView, before: string): string[] {
   const { ok, fail, info } = view.counts;
   const share = Math.min(view.elapsedMs / view.options.timeLimitMs, 1);
@@ -98,7 +98,7 @@ export function terminalLines(view: RunView, before: string): string[] {
   ];
 }
 
-/** Cut to what fits, so that no line wraps and the next renewal finds its place. */
+/** Truncates a line to the terminal width. A wrapped line would break the next redraw. */
 function fitted(line: string, columns: number): string {
   const shown = stripVTControlCharacters(line);
   return shown.length <= columns ? line : `${shown.slice(0, Math.max(columns - 1, 1))}…`;
@@ -115,7 +115,7 @@ export class LiveView {
     this.#screen = screen;
   }
 
-  /** Shows a run until `end`. `before` stands before its name: which of how many, time left. */
+  /** Displays a run until `end` is called. `before` is a prefix for its name, such as "[2/10] ". */
   show(view: RunView, before: string): void {
     this.#view = view;
     this.#before = before;
@@ -127,12 +127,12 @@ export class LiveView {
     if (this.#screen.isTerminal) this.#draw();
   }
 
-  /** Takes the renewing lines away and prints `line` for good. */
+  /** Erases the progress display and prints `line`. */
   end(line: string): void {
     clearInterval(this.#timer);
     this.#erase();
     this.#view = undefined;
-    // A verdict quotes values and error messages of the system under test.
+    // Escape control characters, because a verdict quotes output of the system under test.
     this.#screen.write(`${line.split("\n").map(escapeControls).join("\n")}\n`);
   }
 

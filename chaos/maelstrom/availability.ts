@@ -1,10 +1,10 @@
-// Whether enough of all requests succeeded.
+// Availability check for `--availability`: a minimum fraction of requests must succeed.
 
 import type { Flaw, RecordedCall } from "../workloads/types.ts";
 
 const PLACES_MAX = 10;
 
-/** @param least share of all calls that had to succeed */
+/** Returns a violation if the fraction of successful calls is below `least`. */
 export function unavailability(calls: readonly RecordedCall[], least: number): Flaw[] {
   const failed = calls.filter(({ outcome }) => outcome?.type !== "ok");
   const share = calls.length === 0 ? 1 : 1 - failed.length / calls.length;

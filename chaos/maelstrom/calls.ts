@@ -1,4 +1,4 @@
-// A request to a node as a call of a workload: what its answer, or the lack of one, proves.
+// Wraps a Maelstrom RPC as a workload call, and classifies its response as `ok`, `fail` or `info`.
 
 import type { Json } from "../../checker/mod.ts";
 import { ContractError } from "../contract.ts";
@@ -9,28 +9,28 @@ import { errorText, isDefinite } from "./rpc.ts";
 const TIMEOUT_MS = 5000;
 
 export interface Rpc {
-  /** For how it is counted. Default: the type of the request. */
+  /** Operation kind, for statistics. Default: the request's `type`. */
   readonly kind?: string;
-  /** What the history shows of it beside its kind. */
+  /** Value recorded in the history. */
   readonly value?: Json;
   readonly key?: Json;
-  /** The request without its `msg_id`. */
+  /** Request body, without `msg_id`. */
   readonly body: Fields;
-  /** It changes nothing: without an answer it did not happen. Default: false. */
+  /** True if the request is read-only, so that a timeout counts as `fail`. Default: false. */
   readonly reads?: boolean;
-  /** Place of the one node that it is for. Default: any. */
+  /** Index of the node to send the request to. Default: any node. */
   readonly at?: number;
   /** Default: 5 s. */
   readonly timeoutMs?: number;
-  /** The fields that an answer must have besides its type, for people. */
+  /** Description of the required response fields, for error messages. */
   readonly expected?: string;
-  /** What the answer tells; undefined if it is not what it should be. Default: null. */
+  /** Extracts the output of a response, or undefined if it is malformed. Default output: null. */
   read?(answer: Fields): Json | undefined;
-  /** What an error tells of the system's state, if it does. */
+  /** Returns an output for error codes that reveal state, such as "key does not exist". */
   readError?(code: number): Json | undefined;
 }
 
-/** An answer's place in the protocol's terms. */
+/** Builds the error for a response that violates the protocol. */
 function malformed(node: string, body: Fields, expected: string | undefined, answer: Fields) {
   const fields = expected === undefined ? "" : `, ${expected}`;
   return new ContractError(
@@ -41,7 +41,7 @@ function malformed(node: string, body: Fields, expected: string | undefined, ans
   );
 }
 
-/** @throws ContractError if the answer is none to this request */
+/** Classifies a response. Throws `ContractError` if it is not a valid response to `rpc`. */
 export function outcomeOf(rpc: Rpc, node: string, answer: Fields | undefined): Outcome {
   const { body, reads = false, read = () => null, readError } = rpc;
   if (answer === undefined) return { type: reads ? "fail" : "info", error: "no answer in time" };
@@ -57,7 +57,7 @@ export function outcomeOf(rpc: Rpc, node: string, answer: Fields | undefined): O
   return { type: "ok", output };
 }
 
-/** What a call was about. */
+/** Returns the `value` field of a call's input. */
 export function valueOf({ input }: { readonly input: Json }): Json {
   return (input as Fields).value ?? null;
 }

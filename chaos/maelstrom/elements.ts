@@ -1,6 +1,6 @@
-// What becomes of elements that only ever come: messages of a broadcast, members of a growing set. Each must be in the
-// last read of every node; how long a read could still miss it is its latency. Source: Jepsen's set-full checker, which
-// asks for the last read of all only.
+// Checker for grow-only sets and broadcast, based on Jepsen's set-full checker. It is stricter in
+// that every element must appear in the final read of every node. It also measures stable latency:
+// how long reads could still miss an element after it was known to exist.
 
 import type { Json } from "../../checker/mod.ts";
 import { quantile } from "../report/data.ts";
@@ -9,7 +9,7 @@ import type { Conclusion, Flaw, RecordedCall } from "../workloads/types.ts";
 import { valueOf } from "./calls.ts";
 import { textOf } from "./json.ts";
 
-/** Nodes or elements that one sentence names at most. */
+/** Maximum number of nodes or elements listed in one message. */
 const NAMED_MAX = 5;
 
 interface Read {
@@ -20,7 +20,7 @@ interface Read {
 interface Element {
   readonly text: string;
   readonly add: RecordedCall;
-  /** When it was known to be there: its node had said so, or a read had shown it. */
+  /** Earliest time at which the element was acknowledged or returned by a read. */
   knownMs: number;
   lastMissedMs: number;
 }
@@ -30,7 +30,7 @@ function listOf(texts: readonly string[]): string {
   return texts.slice(0, NAMED_MAX).join(", ") + (more > 0 ? ` and ${more} more` : "");
 }
 
-/** Elements that stand in one read more than once. */
+/** Reports the elements that appear more than once in a read. */
 function repeated(call: RecordedCall, elements: readonly Json[]): Flaw[] {
   const seen = new Set<string>();
   const twice = new Set<string>();
@@ -47,9 +47,11 @@ function repeated(call: RecordedCall, elements: readonly Json[]): Flaw[] {
 }
 
 /**
- * @param calls adds, whose value is the element, and reads, whose output are all elements
- * @param noun what an element is called: "message"
- * @param isComplete whether what the last reads lack is lost
+ * Checks for lost, duplicated and unexpected elements.
+ *
+ * @param calls adds (the value is the element) and reads (the output lists all elements)
+ * @param noun the word for an element in messages, such as "message"
+ * @param isComplete true if the final reads were made, so that a missing element is lost
  */
 export function concludeElements(
   calls: readonly RecordedCall[],
@@ -93,7 +95,7 @@ export function concludeElements(
   const known = [...elements.values()].filter(({ knownMs }) => knownMs < Infinity);
   const lost = !isComplete ? [] : known.map((element) => ({
     element,
-    // A read that began before any client knew of an element need not have it.
+    // A read that started before the element was known may omit it.
     by: [...last.values()].filter(({ call, elements: seen }) =>
       call.atMs > element.knownMs && !seen.has(element.text)
     ),

@@ -1,4 +1,4 @@
-// The flags that Maelstrom has and the bench has not, and what they mean here. Pure.
+// Parses and formats the Maelstrom-specific command-line flags.
 
 import { type ConsistencyModel, consistencyNamed } from "../../checker/mod.ts";
 import { oneOf, UsageError, whole } from "../flag_values.ts";
@@ -6,7 +6,7 @@ import { LATENCY_SHAPES } from "./network.ts";
 import { DEFAULTS, type MaelstromOptions } from "./options.ts";
 import { TOPOLOGIES } from "./topology.ts";
 
-/** As `parseArgs` wants them; all texts. */
+/** Flag definitions for `parseArgs`. */
 export const MAELSTROM_FLAGS = {
   "node-count": { type: "string" },
   latency: { type: "string" },
@@ -56,7 +56,7 @@ function models(text: string): ConsistencyModel[] {
   });
 }
 
-/** @throws UsageError */
+/** Converts flag values to options. Throws `UsageError` on an invalid value. */
 export function maelstromOptions(flags: MaelstromFlags): MaelstromOptions {
   const { latency, topology, availability } = flags;
   const shape = flags["latency-dist"];
@@ -79,7 +79,7 @@ export function maelstromOptions(flags: MaelstromFlags): MaelstromOptions {
   };
 }
 
-/** The flags that give these options again; without those of the number of nodes. */
+/** Returns the non-default flags that reproduce `options`, excluding the node count. */
 export function flagsOf(options: MaelstromOptions): (readonly [name: string, value: string])[] {
   const all = [
     ["latency", options.latencyMs, DEFAULTS.latencyMs],

@@ -1,13 +1,14 @@
-// Keeps what nodes, clients and services said to each other, up to a bound: as lines of JSON, and as a picture.
+// Bounded log of the messages between Maelstrom nodes, clients and services. It is exported as
+// NDJSON and as an SVG sequence diagram.
 
 import { type DiagramMark, renderDiagram } from "../report/diagram.ts";
 import type { Story } from "../types.ts";
 import { type Fields, fieldsOf, parseJson } from "./json.ts";
 import { isClient, type Letter } from "./network.ts";
 
-/** Characters of a message that are kept for the reader. */
+/** Total message size after which further messages are not logged. */
 const CHARACTERS_MAX = 16 * 1024 * 1024;
-/** Messages of the picture: the first ones, or the last ones before something was wrong. */
+/** Number of messages in the diagram: the first ones, or the last ones before a violation. */
 const DRAWN_MAX = 300;
 
 const COLOURS = { client: "#1d4ed8", node: "#334155", service: "#7c3aed", error: "#b91c1c" };
@@ -18,7 +19,7 @@ interface Entry {
 }
 
 export class Journal {
-  /** In the order of sending. */
+  /** Messages in the order in which they were sent. */
   readonly #entries = new Map<Letter, Entry>();
   readonly #marks: DiagramMark[] = [];
   readonly #nodes: ReadonlySet<string>;
@@ -48,7 +49,7 @@ export class Journal {
     if (entry !== undefined) entry.arrivedMs ??= this.#now();
   }
 
-  /** The process of a node starts or ends. */
+  /** Records that a node's process started or exited. */
   life(kind: "start" | "end", node: string): void {
     this.#marks.push({ atMs: this.#now(), node, kind, label: kind });
   }
@@ -59,7 +60,7 @@ export class Journal {
     ).join("");
   }
 
-  /** SVG. */
+  /** Renders the sequence diagram as SVG. */
   picture({ title, faults, wrongMs }: Story): string {
     const all = [...this.#entries];
     const shown = wrongMs === undefined
@@ -102,18 +103,18 @@ export class Journal {
     return this.#nodes.has(src) && this.#nodes.has(dest) ? "node" : "service";
   }
 
-  /** Clients, then nodes, then services. */
+  /** Returns the sort key of a participant: clients, then nodes, then services. */
   #rank(id: string): number {
     return isClient(id) ? 0 : this.#nodes.has(id) ? 1 : 2;
   }
 }
 
-/** By number where there is one. */
+/** Compares IDs in natural order, so that n2 sorts before n10. */
 function compare(a: string, b: string): number {
   return a.localeCompare(b, "en", { numeric: true });
 }
 
-/** The type and what the body says beyond its place in the conversation. */
+/** Formats a message's type and body, without the `msg_id` and `in_reply_to` fields. */
 function labelOf(type: string, body: Fields): string {
   const rest = Object.entries(body).filter(([name]) =>
     !["type", "msg_id", "in_reply_to"].includes(name)

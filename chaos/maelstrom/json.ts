@@ -1,9 +1,9 @@
-// JSON in which integers of any length stay what they are: ids of 64 bits are common, and two that differ in their last
-// digits must not become one.
+// JSON parsing that preserves large integers. Nodes often generate 64-bit IDs, and rounding them to
+// doubles would make distinct IDs equal.
 
 import type { Json } from "../../checker/mod.ts";
 
-/** Of ECMAScript 2026; the type library does not know them yet. */
+/** ECMAScript 2026 source text access, which TypeScript's library does not declare yet. */
 interface SourceJson {
   parse(
     text: string,
@@ -13,11 +13,11 @@ interface SourceJson {
 }
 
 const { parse, rawJSON } = JSON as unknown as SourceJson;
-/** Without one of these nothing can be lost. */
+/** An integer with fewer than 16 digits is always exact as a double. */
 const LONG_NUMBER = /\d{16}/;
 const INTEGER = /^-?\d+$/;
 
-/** @throws SyntaxError */
+/** Parses JSON, keeping unsafe integers as raw JSON. Throws `SyntaxError` on invalid input. */
 export function parseJson(text: string): Json {
   if (!LONG_NUMBER.test(text)) return JSON.parse(text);
   return parse(
@@ -29,7 +29,7 @@ export function parseJson(text: string): Json {
   );
 }
 
-/** The same text for equal values, whatever the order of their fields. */
+/** Returns canonical JSON, with sorted object keys, for comparing values. */
 export function textOf(value: Json | undefined): string {
   return JSON.stringify(value ?? null, (_, part) => {
     if (typeof part !== "object" || part === null || Array.isArray(part) || "rawJSON" in part) {
@@ -41,7 +41,7 @@ export function textOf(value: Json | undefined): string {
 
 export type Fields = Readonly<Record<string, Json>>;
 
-/** The fields of an object; undefined for any other value. */
+/** Returns `value` if it is a JSON object, otherwise undefined. */
 export function fieldsOf(value: unknown): Fields | undefined {
   return typeof value === "object" && value !== null && !Array.isArray(value)
     ? value as Fields

@@ -1,4 +1,4 @@
-// Cuts a stream of bytes into lines of bounded length.
+// Splits a byte stream into lines of bounded length.
 
 const LINE_BYTES_MAX = 32 * 1024 * 1024;
 const NEWLINE = 10;
@@ -13,12 +13,15 @@ export class LineCutter {
     this.#onLine = onLine;
   }
 
-  /** Of a line that has not ended yet. */
+  /** Size of the buffered, unterminated line. */
   get restBytes(): number {
     return this.#restBytes;
   }
 
-  /** @throws Error at a line that does not end */
+  /**
+   * Emits the lines that `chunk` completes. Throws if an unterminated line exceeds
+   * `LINE_BYTES_MAX`.
+   */
   push(chunk: Uint8Array): void {
     let from = 0;
     for (let end = chunk.indexOf(NEWLINE); end >= 0; end = chunk.indexOf(NEWLINE, from)) {

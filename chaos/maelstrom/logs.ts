@@ -1,32 +1,35 @@
-// What senders and readers of append-only logs may rely on. Each offset holds one message and each message one offset; a
-// sender's offsets grow; a reader gets everything that is there, in order and without a gap. How soon a message can be
-// read is not promised, but in the end all can be. Source: Jepsen's Kafka checker.
+// Checker for append-only logs, based on Jepsen's Kafka checker. It verifies that:
+//
+// - each offset holds one message, and each message has one offset;
+// - the offsets returned to one producer increase;
+// - a poll returns messages in order and without gaps;
+// - every acknowledged message appears in the final reads. There is no recency requirement.
 
 import type { Json } from "../../checker/mod.ts";
 import type { Flaw, RecordedCall } from "../workloads/types.ts";
 import { valueOf } from "./calls.ts";
 import { type Fields, textOf } from "./json.ts";
 
-/** Messages of one poll by key. */
+/** Messages returned by one poll, by key. */
 export type Polled = Readonly<
   Record<string, readonly (readonly [offset: number, message: Json])[]>
 >;
 
 export interface LogCalls {
-  /** Key and message in, offset out. */
+  /** Sends. The input is a key and a message; the output is an offset. */
   readonly sends: readonly RecordedCall[];
-  /** Positions by key in, {@linkcode Polled} out. */
+  /** Polls. The input is an offset per key; the output is a {@linkcode Polled}. */
   readonly polls: readonly RecordedCall[];
-  /** Polls that read each key from its beginning to its end, after everything else. */
+  /** Final reads, each of which covers a complete log after the workload has stopped. */
   readonly finals: readonly RecordedCall[];
-  /** Whether what the finals lack is lost. */
+  /** True if the final reads completed, so that a message missing from them is lost. */
   readonly isComplete: boolean;
 }
 
 interface Place {
   readonly offset: number;
   readonly text: string;
-  /** A call that showed it. */
+  /** A call that observed the message at this offset. */
   readonly call: RecordedCall;
 }
 
@@ -38,7 +41,7 @@ function polledOf({ outcome }: RecordedCall): Polled {
   return outcome?.type === "ok" ? outcome.output as Polled : {};
 }
 
-/** All that is known of one key's log. */
+/** The observed contents of one key's log. */
 class Log {
   readonly #key: string;
   readonly #byOffset = new Map<number, Place>();
@@ -72,7 +75,7 @@ class Log {
     if (before === undefined) this.#byText.set(text, place);
   }
 
-  /** Everything that is known to be there from one offset up to another, both included. */
+  /** Returns the observed messages with offsets from `from` to `to`, inclusive. */
   between(from: number, to: number): readonly Place[] {
     this.#offsets ??= [...this.#byOffset.keys()].sort((a, b) => a - b);
     return this.#offsets.filter((offset) => offset >= from && offset <= to)
@@ -80,7 +83,7 @@ class Log {
   }
 }
 
-/** What is wrong with the order of one answer, or with what it leaves out. */
+/** Checks one poll response for out-of-order and skipped offsets. */
 function flawOfPoll(
   log: Log,
   key: string,
@@ -109,7 +112,7 @@ function flawOfPoll(
   );
 }
 
-/** A sender's offsets of one key grow. */
+/** Checks that the offsets returned to each producer increase per key. */
 function flawsOfSends(sends: readonly RecordedCall[]): Flaw[] {
   const last = new Map<string, RecordedCall>();
   return sends.flatMap((call): Flaw[] => {
@@ -128,7 +131,7 @@ function flawsOfSends(sends: readonly RecordedCall[]): Flaw[] {
   });
 }
 
-/** Acknowledged messages that the last reads, from beginning to end, do not have. */
+/** Reports the acknowledged messages that are missing from the final reads. */
 function lostMessages(sends: readonly RecordedCall[], finals: readonly RecordedCall[]): Flaw[] {
   const there = new Map<string, ReadonlySet<string>>();
   for (const call of finals) {

@@ -1,12 +1,14 @@
-// The network between nodes, services and clients: single messages that are late, lost, doubled or held back, by a seed.
-// Messages that involve a client are at once there, as if clients ran beside the nodes: their delay would only hide what
-// is wrong. Knows nothing of what messages mean but their type, which it counts.
+// Simulated message network between Maelstrom nodes, services and clients. It delays, drops,
+// duplicates and holds individual messages, using a seeded random generator.
+//
+// The base latency does not apply to client messages, because wider operation windows would only
+// hide violations. Message bodies are opaque, except that their types are counted.
 
 import { addCounters, type MutableCounters, noCounters } from "../links/messages.ts";
 import { allLinks, CLIENT } from "../systems/places.ts";
 import type { Link, LinkCounters, LinkEffect, Links, Random } from "../types.ts";
 
-/** One message. `text` is what the receiver reads: the sender's own JSON, without a newline. */
+/** A message. `text` is the sender's original JSON, without the trailing newline. */
 export interface Letter {
   readonly src: string;
   readonly dest: string;
@@ -18,7 +20,7 @@ export const LATENCY_SHAPES = ["constant", "uniform", "exponential"] as const;
 export type LatencyShape = typeof LATENCY_SHAPES[number];
 
 export interface NetworkOptions {
-  /** Mean time that a message between nodes is under way. */
+  /** Mean latency of a message between nodes. */
   readonly latencyMs: number;
   readonly latencyShape: LatencyShape;
   readonly random: Random;
@@ -26,27 +28,27 @@ export interface NetworkOptions {
 
 export type Receiver = (letter: Letter) => void;
 
-/** What was sent, by who was involved. */
+/** Message counts. */
 export interface Traffic {
   readonly betweenNodes: number;
   readonly withClients: number;
   readonly lost: number;
-  /** Between nodes and services, most frequent first. */
+  /** Counts by type of the messages among nodes and services, most frequent first. */
   readonly types: readonly (readonly [type: string, count: number])[];
 }
 
-/** Bound of messages under way; beyond it the newest are lost: a node is flooding the network. */
+/** Limit on the size of messages in flight. New messages are dropped while it is exceeded. */
 const PENDING_BYTES_MAX = 256 * 1024 * 1024;
 const TYPES_MAX = 50;
 const OTHER_TYPES = "others";
-/** Share of its messages that a link loses while it fails. */
+/** Fraction of messages dropped under the `flaky` effect. */
 const FLAKY_LOSS = 0.5;
 
 export function isClient(id: string): boolean {
   return id.startsWith("c");
 }
 
-/** One directed link, and what waits on it. */
+/** State of one directed link. */
 class Wire {
   readonly counters: MutableCounters = noCounters();
   effect: LinkEffect | undefined;
@@ -67,10 +69,10 @@ export class Network implements Links {
   #lost = 0;
   #closed = false;
 
-  /** Told of every message as it is sent. */
+  /** Faults apply to every message on a link, so they count as effective even without traffic. */
   readonly isWhole = true;
   onSend: (letter: Letter) => void = () => {};
-  /** Told of every message as its receiver gets it, perhaps more than once. */
+  /** Called on every delivery, including deliveries of duplicates. */
   onArrive: (letter: Letter) => void = () => {};
 
   constructor(nodes: readonly string[], options: NetworkOptions) {
@@ -79,7 +81,7 @@ export class Network implements Links {
     for (const link of this.all) this.#wires.set(`${link.from}>${link.to}`, new Wire());
   }
 
-  /** Messages to `id` go to `receiver` from now on; without one nowhere. */
+  /** Sets the receiver of messages addressed to `id`. Without a receiver they are dropped. */
   attach(id: string, receiver: Receiver | undefined): void {
     if (receiver === undefined) this.#receivers.delete(id);
     else this.#receivers.set(id, receiver);
@@ -132,7 +134,7 @@ export class Network implements Links {
     this.#types.set(name, (this.#types.get(name) ?? 0) + 1);
   }
 
-  /** A request to a node and its answer share the client's link. */
+  /** Returns the link of a message. A client request and its response use the same link. */
   #wireOf({ src, dest }: Letter): Wire | undefined {
     const [from, to] = isClient(src)
       ? [CLIENT, dest]
@@ -178,7 +180,7 @@ export class Network implements Links {
     receiver(letter);
   }
 
-  /** Whether a message gets through; if not, it is lost or waits. */
+  /** Returns true if the message is delivered now. Otherwise drops or holds it. */
   #passes(letter: Letter, wire: Wire, effect: LinkEffect): boolean {
     const { counters } = wire;
     const { length } = letter.text;

@@ -1,23 +1,23 @@
-// A node as a process: messages go in by its standard input and come out by its standard output, one a line; what it
-// writes on standard error is its log.
+// Process of a Maelstrom node. It reads messages from stdin and writes messages to stdout, one per
+// line. Its stderr is its log.
 
 import type { ChildProcess } from "node:child_process";
 import { ProgramProcess } from "../systems/program/process.ts";
 import { LineCutter } from "./lines.ts";
 
-/** More than this in its input, and a node does not read: what comes then is lost. */
+/** Size of unread input above which further messages to the node are dropped. */
 const UNREAD_BYTES_MAX = 64 * 1024 * 1024;
 
 export class MessageProcess extends ProgramProcess {
-  /** Told each line that the node prints. */
+  /** Called with each line on stdout. */
   onLine: (line: string) => void = () => {};
-  /** Told of output that can't be lines. */
+  /** Called when stdout cannot be split into lines. */
   onFault: (text: string) => void = () => {};
-  /** Told what it writes on standard error. */
+  /** Called with each chunk on stderr. */
   onLog: (chunk: Uint8Array) => void = () => {};
   #cutter: LineCutter | undefined;
 
-  /** What it has written of a line that has no end yet. */
+  /** Size of the unterminated line on stdout. */
   get unendedBytes(): number {
     return this.#cutter?.restBytes ?? 0;
   }
@@ -40,7 +40,7 @@ export class MessageProcess extends ProgramProcess {
     child.stderr!.on("error", () => {});
   }
 
-  /** False if the node has too much unread already. */
+  /** Writes a line to stdin. Returns false if stdin is closed or has too much unread input. */
   send(line: string): boolean {
     const stdin = this.child?.stdin;
     if (stdin === undefined || stdin === null || stdin.destroyed) return false;

@@ -1,26 +1,26 @@
-// What a run of Maelstrom nodes is told beyond what every run is. The names of the flags are Maelstrom's.
+// Run options that apply only to Maelstrom systems. They correspond to Maelstrom's own flags.
 
 import type { ConsistencyModel } from "../../checker/mod.ts";
 import type { LatencyShape } from "./network.ts";
 import type { Topology } from "./topology.ts";
 
 export interface MaelstromOptions {
-  /** Ids of nodes begin with this number: Maelstrom's `--node-count` counts from n0. */
+  /** Number of the first node: 0 with Maelstrom's `--node-count`, otherwise 1. */
   readonly firstNode: number;
   readonly latencyMs: number;
   readonly latencyShape: LatencyShape;
-  /** Which neighbours a broadcast tells its nodes of. */
+  /** Topology that the broadcast workload sends to the nodes. */
   readonly topology: Topology;
-  /** Share of all requests that must succeed; undefined: any. */
+  /** Fraction of requests that must succeed. Undefined disables the check. */
   readonly availability?: number;
   readonly consistency: readonly ConsistencyModel[];
-  /** Steps of a transaction at most. */
+  /** Maximum number of micro-operations in a transaction. */
   readonly txnLengthMax: number;
-  /** Writes to a key before a new one takes its place. */
+  /** Number of writes after which a key is replaced by a fresh key. */
   readonly keyWritesMax: number;
-  /** Mean time between two faults; undefined: as the nemesis has it. */
+  /** Mean interval between faults. Default: each nemesis's own pace. */
   readonly faultIntervalMs?: number;
-  /** What nodes write on standard error is shown at once, too. */
+  /** If true, the nodes' stderr is also copied to the runner's stderr. */
   readonly showsLogs?: boolean;
 }
 

@@ -1,10 +1,12 @@
-// Requests of clients, and what error codes mean. Facts: Maelstrom, doc/protocol.md.
+// RPC client and error codes of the Maelstrom protocol (see `doc/protocol.md` in Maelstrom).
 
 import type { Fields } from "./json.ts";
 import { fieldsOf, parseJson } from "./json.ts";
 import type { Letter, Network } from "./network.ts";
 
-/** Errors that say for sure that nothing happened and nothing will. Every other code leaves it open. */
+/**
+ * Definite errors: the operation did not and will not take effect. All other codes are indefinite.
+ */
 const DEFINITE: Readonly<Record<number, string>> = {
   1: "node not found",
   10: "not supported",
@@ -36,7 +38,7 @@ interface Waiting {
   readonly reject: (cause: Error) => void;
 }
 
-/** Clients of a network, each with an id of its own. */
+/** The RPC clients on a network. Matches responses to requests by client ID and `msg_id`. */
 export class Clients {
   readonly #network: Network;
   readonly #waiting = new Map<string, Waiting>();
@@ -48,21 +50,21 @@ export class Clients {
     this.#network = network;
   }
 
-  /** A client that has not sent anything yet. */
+  /** Registers a new client and returns its ID. */
   open(): string {
     const client = `c${this.#count++}`;
     this.#network.attach(client, (letter) => this.#take(letter));
     return client;
   }
 
-  /** Makes every request fail, those under way too: the nodes can't be used any more. */
+  /** Rejects all pending and future requests with `cause`. */
   fail(cause: Error): void {
     this.#failure ??= cause;
     for (const { reject } of this.#waiting.values()) reject(cause);
     this.#waiting.clear();
   }
 
-  /** Resolves with the answer's body; undefined if none came within `timeoutMs`. Rejects after {@linkcode fail}. */
+  /** Resolves to the response body, or to undefined on timeout. Rejects after {@linkcode fail}. */
   ask(
     client: string,
     node: string,
@@ -96,7 +98,7 @@ export class Clients {
 
   #take({ dest, text }: Letter): void {
     const body = fieldsOf(fieldsOf(parseJson(text))?.body);
-    // An answer that comes late, or twice, is dropped.
+    // Late and duplicate responses are dropped.
     if (body !== undefined) this.#waiting.get(`${dest} ${body.in_reply_to}`)?.resolve(body);
   }
 }

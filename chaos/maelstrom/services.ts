@@ -1,13 +1,13 @@
-// The services that nodes may use: key-value stores of three strengths and an oracle of timestamps. The weak ones are
-// as weak as they may be, at random by the seed, so that a node that trusts them too far is found out.
-// Facts: Maelstrom, doc/services.md.
+// Maelstrom's built-in services (see `doc/services.md` in Maelstrom): linearizable, sequentially
+// consistent and last-write-wins key-value stores, and a timestamp oracle. The weak stores randomly
+// exhibit the anomalies that their models allow, to expose nodes that assume more.
 
 import type { Json } from "../../checker/mod.ts";
 import type { Random } from "../types.ts";
 import { type Fields, textOf } from "./json.ts";
 import { KEY_MISSING, NOT_SUPPORTED, PRECONDITION_FAILED } from "./rpc.ts";
 
-/** Answers a request; the answer has no `in_reply_to` yet. */
+/** Handles a request and returns the response body, without `in_reply_to`. */
 export type Service = (client: string, request: Fields) => Fields;
 
 function failure(code: number, text: string): Fields {
@@ -18,13 +18,13 @@ function unknown({ type }: Fields): Fields {
   return failure(NOT_SUPPORTED, `this service has no ${type}`);
 }
 
-/** What a request does to the value of its key; `value` is set if it changes it. */
+/** Result of a request. `value` is set if the request changes the key. */
 interface Effect {
   readonly answer: Fields;
   readonly value?: Json;
 }
 
-/** `present` is undefined for a key that does not exist. */
+/** Evaluates a request against `present`, the key's value, which is undefined for a missing key. */
 function apply(request: Fields, present: Json | undefined): Effect {
   const { type, key, value, from, to } = request;
   const missing = () => ({ answer: failure(KEY_MISSING, `there is no key ${textOf(key)}`) });
@@ -40,7 +40,7 @@ function apply(request: Fields, present: Json | undefined): Effect {
   return { answer: failure(PRECONDITION_FAILED, text) };
 }
 
-/** Every request sees all that were answered before it. */
+/** Creates the `lin-kv` service, a linearizable store. */
 export function linearizableStore(): Service {
   const values = new Map<string, Json>();
   return (_, request) => {
@@ -51,20 +51,21 @@ export function linearizableStore(): Service {
   };
 }
 
-/** States that a client may still see. */
+/** Number of past states that the sequential store retains for stale reads. */
 const STATES_MAX = 32;
 
 /**
- * One order of all requests, in which each client's own come as it sent them. What changes nothing may see any state
- * between the last that its client saw and the newest: in silence it may lag for good.
+ * Creates the `seq-kv` service, a sequentially consistent store. A request that changes nothing may
+ * observe any retained state from the last one that its client observed to the newest, so reads can
+ * stay stale for an unbounded time.
  */
 export function sequentialStore(random: Random): Service {
-  /** The latest changes, oldest first; the last one leads to the newest state. */
+  /** Undo records of the most recent changes, oldest first. */
   const changes: { readonly key: string; readonly before: Json | undefined }[] = [];
   const newest = new Map<string, Json>();
   const seen = new Map<string, number>();
   let version = 0;
-  /** The value of a key after a number of changes. */
+  /** Returns the value of `key` at version `at`. */
   const valueAt = (key: string, at: number) => {
     const first = version - changes.length;
     const later = changes.slice(at - first).find((change) => change.key === key);
@@ -79,7 +80,7 @@ export function sequentialStore(random: Random): Service {
       seen.set(client, at);
       return old.answer;
     }
-    // A change to the past would have to be squared with all that came after it: it is made to the newest state.
+    // Writes always apply to the newest state, because later changes depend on the past ones.
     const { answer, value } = apply(request, newest.get(key));
     if (value !== undefined) {
       changes.push({ key, before: newest.get(key) });
@@ -97,7 +98,7 @@ interface Stamped {
   readonly value: Json;
 }
 
-/** One of the copies of which a last-write-wins store is made. */
+/** One replica of the last-write-wins store. */
 interface Copy {
   clock: number;
   readonly values: Map<string, Stamped>;
@@ -106,8 +107,8 @@ interface Copy {
 const COPIES = 2;
 
 /**
- * Copies that answer by themselves and are merged now and then; of two values the one with the later timestamp stays,
- * and their clocks only roughly agree. Writes get lost, and come back.
+ * Creates the `lww-kv` service. Replicas serve requests independently and are merged at random,
+ * with the higher logical timestamp winning. Writes can be lost, and old values can reappear.
  */
 export function lastWriteWinsStore(random: Random): Service {
   const copies = Array.from({ length: COPIES }, (): Copy => ({ clock: 0, values: new Map() }));
@@ -126,13 +127,13 @@ export function lastWriteWinsStore(random: Random): Service {
   };
 }
 
-/** Each timestamp is greater than all before it. */
+/** Creates the `lin-tso` service, which returns strictly increasing timestamps. */
 export function timestampOracle(): Service {
   let next = 0;
   return (_, request) => request.type === "ts" ? { type: "ts_ok", ts: next++ } : unknown(request);
 }
 
-/** All services by the id under which nodes reach them. */
+/** Creates all services, indexed by their node IDs. */
 export function allServices(random: Random): ReadonlyMap<string, Service> {
   return new Map([
     ["lin-kv", linearizableStore()],

@@ -1,6 +1,8 @@
-// Nodes that speak Maelstrom's protocol, as a system under test: their processes, the network between them, the services.
-// They have no HTTP, and the protocol gives them no place to keep anything, so they are killed only if that is asked for by
-// name. A node that ends by itself, or prints what is no message, ends the run: nothing that follows would say anything.
+// `System` adapter for programs that speak the Maelstrom protocol. It owns the node processes, the
+// simulated network and the services.
+//
+// The protocol defines no durable storage, so nodes are killed only if a process nemesis is named
+// explicitly. The run is aborted if a node exits or prints a line that is not a message.
 
 import { ContractError } from "../contract.ts";
 import { seededRandom } from "../random.ts";
@@ -31,21 +33,21 @@ import { allServices } from "./services.ts";
 import { TRAITS } from "../systems/traits.ts";
 
 export const MAELSTROM_PREFIX = "maelstrom:";
-/** A virtual machine may take long to start. */
+/** Timeout for `init_ok`. It is generous because runtimes such as the JVM start slowly. */
 const INIT_TIMEOUT_MS = 40_000;
-/** A node that has stopped in the middle of a line for this long will not end it. */
+/** Time after which an unterminated line that has stopped growing is a protocol error. */
 const LINE_END_MS = 2000;
 const LINE_POLL_MS = 250;
-/** So much of a line is shown. */
+/** Maximum length of a line quoted in an error. */
 const SHOWN_CHARACTERS_MAX = 200;
 const TYPES_SHOWN_MAX = 3;
 
 class MessageNode extends PlacedNode<MessageProcess> {
-  /** Grows whenever its process starts or is ended. */
+  /** Incarnation counter, incremented whenever the process is started or stopped. */
   life = 0;
 }
 
-/** A node is reached by its name; what else a place has is for programs that listen. */
+/** Builds the `Place` of a node. Nodes are addressed by name, so every address is the name. */
 function placeOf(name: string, dir: string): Place {
   return {
     name,
@@ -62,7 +64,7 @@ function protocolError(place: string, expected: string, got: string): ContractEr
   return new ContractError(place, expected, got, "the node does not keep to the protocol");
 }
 
-/** Resolves once `isOver`; rejects if the node stops in the middle of a line. */
+/** Resolves when `isOver` returns true. Rejects if the node stalls in the middle of a line. */
 async function endsLines(
   name: string,
   process: MessageProcess,
@@ -93,7 +95,7 @@ export class MaelstromSystem implements System {
   readonly #words: CommandWords;
   readonly #reaping = new Reaping();
   readonly #journal: Journal;
-  /** Tells nodes who they are. */
+  /** ID of the client that sends the `init` messages. */
   readonly #herald: string;
 
   /**
@@ -136,7 +138,7 @@ export class MaelstromSystem implements System {
     this.links.onArrive = (letter) => this.#journal.arrived(letter);
   }
 
-  /** Each process is a client of its own. */
+  /** Returns the RPC function of a logical process. Each process has a separate client ID. */
   askAs(process: number): Ask {
     const client = this.#clientOf.get(process) ?? this.clients.open();
     this.#clientOf.set(process, client);
@@ -190,7 +192,7 @@ export class MaelstromSystem implements System {
     this.links.send({ src, dest, type: String(body.type), text });
   }
 
-  /** A node may also speak for itself under another's name; only the form counts. */
+  /** Validates a line from a node's stdout and sends it. `src` need not be the node's own ID. */
   #takeLine(node: string, line: string): void {
     if (line.trim() === "") return;
     let message: Fields | undefined;
@@ -222,7 +224,7 @@ export class MaelstromSystem implements System {
     await Promise.all(this.nodes.map((node) => this.#begin(node)));
   }
 
-  /** Starts a process and tells it who it is, before anything else; resolves once it has understood. */
+  /** Starts the node's process, sends `init` and waits for `init_ok`. */
   async #begin(node: MessageNode): Promise<void> {
     const { name, place, process } = node;
     const layout = {
@@ -256,13 +258,13 @@ export class MaelstromSystem implements System {
     return this.nodes.find((node) => node.name === name)!;
   }
 
-  /** Resolves when the node has understood who it is: there is nothing else to ask whether it serves. */
+  /** Restarts a node and waits for `init_ok`, the protocol's only readiness signal. */
   async restart(given: SystemNode): Promise<void> {
     const node = this.#own(given);
     if (!node.running) await this.#begin(node);
   }
 
-  /** What is sent to a node from now on is lost. */
+  /** Marks a node as down and detaches it from the network, so that messages to it are dropped. */
   #end(given: SystemNode): MessageProcess {
     const node = this.#own(given);
     node.down = true;
@@ -292,7 +294,7 @@ export class MaelstromSystem implements System {
     node.down = false;
   }
 
-  /** Whether they serve shows in their answers. */
+  /** Resolves immediately, because the protocol has no health check. */
   ready(): Promise<void> {
     return Promise.resolve();
   }

@@ -1,14 +1,14 @@
-// Which nodes are told to be neighbours.
+// Neighbour topologies for the broadcast workload.
 
 export const TOPOLOGIES = ["grid", "line", "total", "tree", "tree2", "tree3", "tree4"] as const;
 export type Topology = typeof TOPOLOGIES[number];
 
-/** Children of a node in a tree; `tree` is `tree2`. */
+/** Returns the branching factor of a tree topology. `tree` is an alias for `tree2`. */
 function branches(topology: Topology): number {
   return Number(/\d$/.exec(topology)?.[0] ?? 2);
 }
 
-/** Whether two nodes are neighbours, by their places in the list of all. */
+/** Returns whether the nodes with indexes `a` and `b` are neighbours. */
 function touch(topology: Topology, count: number, a: number, b: number): boolean {
   const [low, high] = a < b ? [a, b] : [b, a];
   if (low === high) return false;
@@ -19,7 +19,7 @@ function touch(topology: Topology, count: number, a: number, b: number): boolean
     const isSameRow = Math.floor(low / side) === Math.floor(high / side);
     return high - low === side || (high - low === 1 && isSameRow);
   }
-  // Rows from the root down: the children of i follow those of i - 1.
+  // Nodes are numbered breadth-first, as in an array-backed heap.
   return Math.floor((high - 1) / branches(topology)) === low;
 }
 

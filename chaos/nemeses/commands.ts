@@ -1,5 +1,5 @@
-// Faults that the user's own commands make, each as `NAME: BEGIN / END`: the first command breaks something, the second
-// mends it.
+// User-defined nemeses, given as `--fault 'NAME: BEGIN / END'`. The first command injects the fault
+// and the second heals it.
 
 import { split } from "../systems/places.ts";
 import { programFile, userFolder } from "../systems/program/command.ts";
@@ -10,10 +10,10 @@ import { choose } from "./targets.ts";
 const PARTS = /^([\w-]+):\s+(.+?)\s+\/\s+(.+)$/s;
 const PLACEHOLDER = /\{([a-z]+)\}/g;
 const TIMEOUT_MS = 15_000;
-/** So much of what a command prints is shown. */
+/** Maximum length of command output that is reported. */
 const TEXT_CHARACTERS_MAX = 200;
 
-/** What stands for the node that a fault hits. */
+/** Placeholders that expand to properties of the target node. */
 const PLACEHOLDERS: Readonly<Record<string, (node: SystemNode) => string>> = {
   name: ({ name }) => name,
   id: ({ name }) => name.slice(1),
@@ -27,7 +27,7 @@ interface Outcome {
   readonly text: string;
 }
 
-/** Its words, with the environment's variables put in. */
+/** Splits a command into arguments, expands environment variables and validates placeholders. */
 function wordsOf(command: string): CommandWords {
   const words = commandWords(command, (name) => Deno.env.get(name));
   for (const [, name] of command.matchAll(PLACEHOLDER)) {
@@ -54,9 +54,9 @@ async function run({ words, env }: CommandWords, node: SystemNode): Promise<Outc
 }
 
 /**
- * The nemesis that `text` describes. A command that names no node is done once for all of them.
+ * Parses a `--fault` definition. A fault without placeholders is reported as affecting all nodes.
  *
- * @throws CommandLineError saying what is wrong with it
+ * @throws CommandLineError if the definition is invalid
  */
 export function commandNemesis(text: string): Nemesis {
   const [, name, beginning, ending] = PARTS.exec(text) ?? [];
@@ -83,7 +83,7 @@ export function commandNemesis(text: string): Nemesis {
         }),
         async heal() {
           const { succeeded, text } = await run(end, node!);
-          // What did not begin may have nothing to end.
+          // If the injection failed, there may be nothing to heal.
           if (!succeeded && begun.succeeded) {
             throw new Error(`Cannot end the fault ${name}: ${ending} failed: ${text}`);
           }

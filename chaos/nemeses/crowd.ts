@@ -1,17 +1,18 @@
-// Clients that hang up, stop reading or die while an answer is on its way, at every door of a node and with data waiting.
-// What they ask for is long or lasts; what they do with the answer is drawn. They talk to the node itself, past the links.
+// Misbehaving clients for every frontend of a node. Each client requests a large or streaming
+// response and then, at random, disconnects, aborts mid-read or stops reading. The clients connect
+// directly to the node, bypassing the link proxy.
 
 import { pick } from "../random.ts";
 import type { Random, SystemNode } from "../types.ts";
 
-/** Where a node of Pontoon listens, as it says in its log. */
+/** Listen addresses of a Pontoon node, from its "node started" log line. */
 export interface Doors {
-  /** The API and Deno KV's databases. */
+  /** Address of the HTTP API and of Deno KV Connect. */
   readonly http: string;
   readonly redis?: string;
 }
 
-/** The doors that the node opened at its last start; undefined if its log does not say so. */
+/** Returns the addresses from the node's last start, or undefined if its log has none. */
 export function doorsOf({ logFile }: Pick<SystemNode, "logFile">): Doors | undefined {
   const lines = Deno.readTextFileSync(logFile).split("\n");
   const started = lines.findLast((line) => line.includes('"message":"node started"'));
@@ -20,9 +21,9 @@ export function doorsOf({ logFile }: Pick<SystemNode, "logFile">): Doors | undef
 
 const VALUES = 16;
 const VALUE_BYTES = 500_000;
-/** Of each client between two requests. */
+/** Pause between two requests of one client. */
 const PAUSE_MS = 100;
-/** How long a client that reads nothing stays. */
+/** Maximum time that a client stays connected without reading. */
 const STAYS_MS = 3_000;
 const PREFIX = "crowd-";
 const JSON_TYPE = "Content-Type: application/json\r\n";
@@ -36,7 +37,7 @@ function request(method: string, path: string, body = "", headers = ""): Uint8Ar
   );
 }
 
-/** A message of KV Connect: fields of bytes, whose lengths are below 128. */
+/** Encodes a length-delimited protobuf field for KV Connect. The length must be below 128. */
 function field(number: number, ...parts: readonly string[]): string {
   const text = parts.join("");
   return String.fromCharCode(number << 3 | 2, text.length) + text;
@@ -54,10 +55,10 @@ const BATCH = JSON.stringify({
   operations: [...KEYS, ...KEYS, ...KEYS, ...KEYS].map((key) => ({ op: "get", key })),
 });
 const KV_TYPE = "x-denokv-version: 3\r\n";
-/** `{deno/crowd}:a` and on: what KV Connect calls "a" in the database "crowd". */
+/** HTTP paths of the Deno KV keys "a0", "a1", … in the database "crowd". */
 const KV_KEYS = KEYS.map((_, i) => `/key/%7Bdeno%2Fcrowd%7D%3Aa${i}`);
 
-/** Requests by kind of answer, for the API and Deno KV's databases. */
+/** Requests for the HTTP API and Deno KV Connect, by kind of response. */
 export const HTTP_REQUESTS: Readonly<Record<string, () => Uint8Array<ArrayBuffer>>> = {
   value: () => request("GET", `/key/${KEYS[0]}`),
   scan: () => request("GET", `/keys?prefix=${PREFIX}`),
@@ -85,7 +86,7 @@ export const REDIS_REQUESTS: typeof HTTP_REQUESTS = {
   "Redis subscription": () => commands(["SUBSCRIBE", PREFIX]),
 };
 
-/** Writes long values anew: what the requests ask for, and news for those who watch. */
+/** Overwrites two large values, which the requests read and which trigger watch events. */
 export async function writeLong(http: string, turn: number, given?: AbortSignal): Promise<void> {
   const body = new Uint8Array(VALUE_BYTES);
   for (let at = 0; at < VALUE_BYTES; at += 50_000) {
@@ -99,12 +100,12 @@ export async function writeLong(http: string, turn: number, given?: AbortSignal)
   }
 }
 
-/** What a client does once it has asked. */
+/** Behaviours of a client after it has sent its request. */
 const WAYS = ["hangs up at once", "dies while it reads", "stops reading"] as const;
 
-/** Bad clients at one node. */
+/** A group of misbehaving clients for one node. */
 export class Crowd {
-  /** Answers that were left, by kind. */
+  /** Number of abandoned responses, by kind. */
   readonly left = new Map<string, number>();
   readonly #doors: Doors;
   readonly #random: Random;
@@ -119,7 +120,7 @@ export class Crowd {
     this.#running = Promise.all([this.#write(), ...clients]);
   }
 
-  /** All connections are closed when it resolves. */
+  /** Stops the clients. Resolves when all connections are closed. */
   async end(): Promise<void> {
     this.#over.abort();
     for (const connection of this.#open) connection.close();
@@ -144,7 +145,7 @@ export class Crowd {
         await this.#ask(isRedis ? redis : http, requests[kind]!(), way);
         this.left.set(kind, (this.left.get(kind) ?? 0) + 1);
       } catch {
-        // The node may be down, or has closed the connection first.
+        // The node may be down or may have closed the connection.
       }
       await this.#pause(PAUSE_MS);
     }
@@ -161,10 +162,10 @@ export class Crowd {
     } finally {
       this.#open.delete(connection);
       try {
-        // With data waiting the system resets the connection, as that of a dead process.
+        // Closing with unread data makes the kernel send a reset, as it does for a crashed process.
         connection.close();
       } catch {
-        // Closed by `end`.
+        // `end` has already closed the connection.
       }
     }
   }

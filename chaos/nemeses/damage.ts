@@ -1,5 +1,7 @@
-// Files of a stopped minority that are damaged before it starts again. It counts if the node says that it has lost
-// something; it ends when the others have replaced it, and not before: a second loss would be more than a minority.
+// File corruption nemesis. It stops a minority of nodes, corrupts their files and restarts them.
+//
+// The fault takes effect if the nodes log the damage. Healing waits until the cluster has rebuilt
+// the affected replicas, because a further loss could otherwise affect a majority.
 
 import { shuffled } from "../random.ts";
 import type { Arena, Nemesis, Strike, SystemNode } from "../types.ts";
@@ -10,7 +12,7 @@ import { choose, namesOf } from "./targets.ts";
 const SETTLE_TIMEOUT_MS = 60_000;
 const TERMINATE_TIMEOUT_MS = 15_000;
 const NOTICE_TIMEOUT_MS = 15_000;
-/** What a node logs that found damage. */
+/** Matches the log lines of a node that has detected corruption. */
 const NOTICED = /damaged|lost acknowledged data/;
 
 function logLength(node: SystemNode): number {
@@ -21,7 +23,7 @@ function logSince(node: SystemNode, length: number): string {
   return new TextDecoder().decode(Deno.readFileSync(node.logFile).subarray(length));
 }
 
-/** Does the first of the damages, in random order, that there is something for. */
+/** Applies the first applicable kind of corruption, trying the kinds in random order. */
 function damage(node: SystemNode, only: string | undefined, arena: Arena): string | undefined {
   const ways = only === undefined ? shuffled(arena.random, Object.keys(DAMAGES)) : [only];
   for (const way of ways) {
@@ -37,7 +39,8 @@ async function strike(arena: Arena, only?: string): Promise<Strike | undefined> 
   await membership.settled(SETTLE_TIMEOUT_MS);
   const targets = await choose(arena, "minority");
   const logs = new Map(targets.map((node) => [node, logLength(node)]));
-  // A clean stop moves the durable mark to the log's end: all of it is promised.
+  // A clean shutdown advances the durable mark to the end of the log, so all of it can be
+  // corrupted.
   for (const node of targets) await system.terminate(node, TERMINATE_TIMEOUT_MS);
   const done = targets.map((node) => damage(node, only, arena));
   for (const node of targets) await system.restart(node);
@@ -51,7 +54,8 @@ async function strike(arena: Arena, only?: string): Promise<Strike | undefined> 
         targets.filter((node, i) =>
           done[i] !== undefined && NOTICED.test(logSince(node, logs.get(node)!))
         );
-      // A node does not notice a damaged snapshot that its log does not need, and serves.
+      // A node does not read a snapshot that it does not need, so stop waiting once all nodes
+      // serve.
       await until("the damage is noticed", NOTICE_TIMEOUT_MS, async () => {
         if (noticed().length === details.length) return true;
         const said = await Promise.all(targets.map((node) => system.status(node)));

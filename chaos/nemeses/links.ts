@@ -1,5 +1,5 @@
-// Links that are bad without being cut: slow, narrow, flaky, stalled, repeating frames; and bad links between clients
-// and nodes.
+// Nemeses that degrade links without partitioning them: latency, limited bandwidth, resets, stalls,
+// packet loss and duplicated frames, plus faults between clients and nodes.
 
 import { between, pick } from "../random.ts";
 import { allLinks, CLIENT } from "../systems/places.ts";
@@ -8,12 +8,12 @@ import { Crowd, doorsOf } from "./crowd.ts";
 import { strikeLinks } from "./partitions.ts";
 import { choose, namesOf } from "./targets.ts";
 
-/** Every link between members. */
+/** Returns all links between cluster members. */
 function peerLinks({ system }: Arena): Link[] {
   return allLinks(namesOf(system.nodes)).filter(({ from }) => from !== CLIENT);
 }
 
-/** All links between nodes, or those of one node, or a random part of them. */
+/** Picks all peer links, the links of one node, or a random subset. */
 async function someLinks(arena: Arena): Promise<Link[]> {
   const all = peerLinks(arena);
   const dice = arena.random();
@@ -26,15 +26,15 @@ async function someLinks(arena: Arena): Promise<Link[]> {
   return some.length > 0 ? some : all;
 }
 
-/** Short delays are more frequent: what takes the quicker way overtakes the rest. */
+/** Draws a delay, biased towards short ones so that fast links overtake slow links. */
 function slowness(random: Random): LinkEffect & { kind: "slow" } {
   const delayMs = Math.round(5 + 245 * random() ** 2);
   return { kind: "slow", delayMs, jitterMs: Math.round(delayMs * random()) };
 }
 
 /**
- * How often all links are slow alike. That hides what comes late: a question takes as long as the news that it could
- * overtake.
+ * Probability that all links get the same delay. It is low because uniform delays hide races: a
+ * request then never overtakes the replication message that it depends on.
  */
 const EVEN = 0.3;
 const NARROW_BYTES_PER_SECOND = 50_000;
@@ -83,7 +83,7 @@ const STALL: Nemesis = {
   summary: "Everything on some links is held back and flushed at once, late and in order",
   needs: ["slow-links"],
   layer: "links",
-  // Shorter than the silence after which nodes give a link up, and longer.
+  // The range covers stalls both shorter and longer than the nodes' idle timeout.
   pace: { quietMs: [500, 1500], faultMs: [300, 2500] },
   strike: async (arena) =>
     await strikeLinks(arena, await someLinks(arena), { kind: "hold" }, "held back"),
@@ -125,7 +125,7 @@ const CLIENT_EFFECTS: readonly { readonly effect: LinkEffect; readonly detail: s
   { effect: { kind: "slow", delayMs: 100, jitterMs: 200 }, detail: "everything is late" },
 ];
 
-/** Bad clients of each node that is struck. */
+/** Number of misbehaving clients per target node. */
 const CROWD_COUNT = 6;
 
 const CLIENTS: Nemesis = {
@@ -150,7 +150,8 @@ const CLIENTS: Nemesis = {
         const bite = await strike.verify();
         const counts = crowds.flatMap(({ left }) => [...left.values()]);
         const left = counts.reduce((sum, count) => sum + count, 0);
-        // Clients behind a gateway do not use the links.
+        // Clients behind a gateway bypass the links, so abandoned responses also count as an
+        // effect.
         return { bit: bite.bit || left > 0, detail: `${bite.detail}, ${left} answers left` };
       },
       async heal() {

@@ -1,4 +1,4 @@
-// Faults of the machine under a node: clocks that jump and drift, disks that are full, slow, or fail their syncs.
+// Clock and disk nemeses: clock jumps, drift and strobing, and full or slow disks.
 
 import { between, pick } from "../random.ts";
 import type {
@@ -17,15 +17,15 @@ import { CHOICES, choose, namesOf } from "./targets.ts";
 
 const DAY_MS = 86_400_000;
 const STROBE_MS = 250;
-/** How far a clock must be off before its fault counts. */
+/** Minimum clock error for a clock fault to count as effective. */
 const CLOCK_ERROR_MS_MIN = 30;
 
-/** The change that takes `settings` back. */
+/** Returns the change that clears `settings`. */
 function undone(settings: MachineSettings): MachineChange {
   return Object.fromEntries(Object.keys(settings).map((name) => [name, undefined]));
 }
 
-/** Steers all of `targets`; the heal sets their machines right. */
+/** Applies settings to the targets until healed. `bite` describes the observed effect, if any. */
 async function strikeMachines(
   { system }: Arena,
   targets: readonly SystemNode[],
@@ -55,7 +55,7 @@ function clockBite({ wallErrorMs }: MachineCounters): string | undefined {
   return off ? `a clock ${(wallErrorMs / 1000).toFixed(2)} s off` : undefined;
 }
 
-/** A jump of some hundred milliseconds, some seconds, or a day, either way. */
+/** Draws a jump of 0.1 to 1 s, 1 to 60 s, or one day, forwards or backwards. */
 function jumpMs(random: Random): number {
   const range = pick(random, [[100, 1000], [1000, 60_000], [DAY_MS, DAY_MS]] as const);
   return Math.round((random() < 0.5 ? -1 : 1) * between(random, range));
@@ -123,7 +123,7 @@ const CLOCK_STROBE: Nemesis = {
         }
       }
     })();
-    // The heal hears of it if a machine could not be steered.
+    // `heal` awaits this promise and reports its error.
     strobe.catch(() => {});
     return {
       ...made,

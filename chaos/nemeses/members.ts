@@ -1,4 +1,4 @@
-// Members that come and go, replicas and leaderships that move, while everything else goes on.
+// Reconfiguration nemeses: membership changes, leadership transfers and replica moves under load.
 
 import { pick } from "../random.ts";
 import type { Nemesis } from "../types.ts";
@@ -8,7 +8,7 @@ const CHANGE_TIMEOUT_MS = 60_000;
 const TRANSFERS = 5;
 const TRANSFER_GAP_MS = 300;
 const MOVES = 2;
-/** Copies of a partition. */
+/** Replication factor. */
 const REPLICATION = 3;
 
 const MEMBERSHIP: Nemesis = {
@@ -35,7 +35,7 @@ const MEMBERSHIP: Nemesis = {
   },
 };
 
-/** What was asked for and not refused. */
+/** Returns the transfers and moves that the cluster accepted, by matching their descriptions. */
 function accepted(done: readonly string[]): readonly string[] {
   return done.filter((one) => /^(leadership|replica) /.test(one) && !one.endsWith("refused"));
 }
@@ -72,7 +72,7 @@ const MOVE: Nemesis = {
   async strike({ system, random, stopped }) {
     const membership = system.membership!;
     await membership.settled(CHANGE_TIMEOUT_MS);
-    // Where every node has a replica of everything there is nowhere to move one to.
+    // If every node holds every partition, a move needs an additional node.
     const guest = system.nodes.length <= REPLICATION ? membership.spares[0] : undefined;
     if (guest !== undefined) await membership.join(guest, CHANGE_TIMEOUT_MS);
     const done: string[] = [];
@@ -90,7 +90,7 @@ const MOVE: Nemesis = {
       verify: () => ({ bit: count > 0, detail: `${count} moves accepted` }),
       async heal() {
         await membership.settled(CHANGE_TIMEOUT_MS);
-        // The next one needs a node to come.
+        // Remove a node, so that the next injection has a spare again.
         if (guest !== undefined && system.nodes.length > REPLICATION) {
           await membership.leave(pick(random, system.nodes), CHANGE_TIMEOUT_MS);
           await membership.settled(CHANGE_TIMEOUT_MS);

@@ -1,4 +1,4 @@
-// The nemeses by name, and what `all` means for a system.
+// Registry of the nemeses, with lookup by name and filtering by a system's abilities.
 
 import type { Ability, Nemesis } from "../types.ts";
 import { commandNemesis } from "./commands.ts";
@@ -13,7 +13,7 @@ import { REPLACE_NEMESES } from "./replace.ts";
 
 export { runNemeses } from "./schedule.ts";
 
-/** Those that draw one of their kinds at each strike. */
+/** The nemeses that `all` selects. Most of them pick a random variant at each injection. */
 export const MAIN_NEMESES: readonly Nemesis[] = [
   ...PROCESS_NEMESES,
   ...POWER_NEMESES,
@@ -25,7 +25,7 @@ export const MAIN_NEMESES: readonly Nemesis[] = [
   ...MACHINE_NEMESES,
 ];
 
-/** Those and, for runs that are to show one thing, nemeses of one kind each. */
+/** All nemeses, including the single-variant ones for targeted runs. */
 export const NEMESES: readonly Nemesis[] = [
   ...MAIN_NEMESES,
   ...PROCESS_SINGLES,
@@ -33,10 +33,10 @@ export const NEMESES: readonly Nemesis[] = [
   ...PARTITION_SINGLES,
 ];
 
-/** Names that `--nemesis` takes. */
+/** Valid values of `--nemesis`. */
 export const NEMESIS_NAMES: readonly string[] = ["none", "all", ...NEMESES.map(({ name }) => name)];
 
-/** What a set of nemeses needs a system to be set up with. */
+/** Setup that a set of nemeses requires of a system. */
 export interface Needs {
   readonly proxy: boolean;
   readonly faulty: boolean;
@@ -44,9 +44,9 @@ export interface Needs {
 }
 
 /**
- * The nemeses of `names`; `all` stands for every main one, `none` for nothing. `commands` describe further ones.
+ * Looks up nemeses by name, expanding `all` and `none`. `commands` holds `--fault` definitions.
  *
- * @throws Error naming what is no nemesis
+ * @throws Error if a name is unknown
  */
 export function nemesesNamed(
   names: readonly string[],
@@ -63,7 +63,7 @@ export function nemesesNamed(
   return [...new Set(found)];
 }
 
-/** What a system must be created with for `nemeses` to find what they need. */
+/** Returns the setup that `nemeses` require. */
 export function needsOf(nemeses: readonly Nemesis[]): Needs {
   const needs = new Set(nemeses.flatMap((nemesis) => nemesis.needs));
   return {
@@ -73,7 +73,9 @@ export function needsOf(nemeses: readonly Nemesis[]): Needs {
   };
 }
 
-/** The nemeses that a system with these abilities can bear, and those that it can't. */
+/**
+ * Splits `nemeses` into those that a system with `abilities` supports and those that it does not.
+ */
 export function fitting(
   nemeses: readonly Nemesis[],
   abilities: ReadonlySet<Ability>,

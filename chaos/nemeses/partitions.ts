@@ -1,25 +1,25 @@
-// Partitions: which directed links between nodes are cut, as pure functions of the nodes' names; and the nemesis that
-// cuts them. The shapes are those that Jepsen has made customary.
+// Network partition nemesis, with Jepsen's usual shapes. Each shape is a function from node names
+// to the directed links to cut.
 
 import { pick, shuffled } from "../random.ts";
 import type { Arena, Link, LinkCounters, LinkEffect, Nemesis, Random, Strike } from "../types.ts";
 import { inTurn, minorityOf, namesOf } from "./targets.ts";
 
-/** A partition: what is cut, and what it looks like. */
+/** The links that a partition cuts, with a description. */
 export interface Cut {
   readonly links: readonly Link[];
   readonly detail: string;
 }
 
-/** What a shape may depend on. */
+/** Input of a partition shape. */
 export interface Shaped {
-  /** The first ones are those to be cut off. */
+  /** Node names, with the preferred targets for isolation first. */
   readonly names: readonly string[];
   readonly leader: string;
   readonly random: Random;
 }
 
-/** Every link between a node of `left` and one of `right`, both ways. */
+/** Returns the links between `left` and `right`, in both directions. */
 export function between(left: readonly string[], right: readonly string[]): Link[] {
   return left.flatMap((from) => right.flatMap((to) => [{ from, to }, { from: to, to: from }]));
 }
@@ -32,29 +32,29 @@ function isolate(name: string, { names }: Shaped): Cut {
   return apart([name], names.filter((other) => other !== name));
 }
 
-/** The shapes, by name. With two nodes some of them are the same. */
+/** Partition shapes by name. Some coincide in a two-node cluster. */
 export const SHAPES: Readonly<Record<string, (shaped: Shaped) => Cut>> = {
-  /** As even as it gets: one side has a majority. */
+  /** The largest minority, cut off from the majority. */
   halves({ names }) {
     const half = minorityOf(names.length);
     return apart(names.slice(0, half), names.slice(half));
   },
-  /** Each node by itself on one side or the other; neither side is empty. */
+  /** A random split into two non-empty sides. */
   random({ names, random }) {
     const sides = names.map((_, i) => i === 0 || (i > 1 && random() < 0.5));
     return apart(names.filter((_, i) => sides[i]), names.filter((_, i) => !sides[i]));
   },
   one: (shaped) => isolate(shaped.names[0]!, shaped),
   leader: (shaped) => isolate(shaped.leader, shaped),
-  /** No node hears another. */
+  /** Every node isolated from every other. */
   shattered: ({ names }) => ({
     links: between(names, names).filter(({ from, to }) => from !== to),
     detail: names.join(" | "),
   }),
-  /** Everyone sees a majority, and no two of five see the same one: each its next neighbours on a ring. */
+  /** Jepsen's majorities ring: each node reaches a different majority, its neighbours on a ring. */
   ring({ names, random }) {
     const ring = shuffled(random, names);
-    // With these neighbours on each side, and itself, it has a majority.
+    // Number of neighbours on each side that, with the node itself, form a majority.
     const reach = Math.ceil(Math.floor(names.length / 2) / 2);
     const sees = (a: number, b: number) => {
       const distance = Math.abs(a - b);
@@ -65,7 +65,7 @@ export const SHAPES: Readonly<Record<string, (shaped: Shaped) => Cut>> = {
     );
     return { links, detail: `ring ${ring.join(" ")}` };
   },
-  /** Two sides that only one node sees both of. */
+  /** Two sides that are connected only through one node. */
   bridge({ names, random }) {
     const [middle, ...others] = shuffled(random, names);
     const half = Math.floor(others.length / 2);
@@ -73,7 +73,7 @@ export const SHAPES: Readonly<Record<string, (shaped: Shaped) => Cut>> = {
     const { links } = apart(left, right);
     return { links, detail: `${left.join(" ")} - ${middle} - ${right.join(" ")}` };
   },
-  /** A node that hears and is not heard, or is heard and hears nothing. */
+  /** An asymmetric partition: one node can either only receive or only send. */
   "one-way"({ names, random, leader }) {
     const name = random() < 0.5 ? leader : names[0]!;
     const mute = random() < 0.5;
@@ -85,7 +85,7 @@ export const SHAPES: Readonly<Record<string, (shaped: Shaped) => Cut>> = {
   },
 };
 
-/** What a link may have done to what it was given, in words. */
+/** Labels of the link counters that show that a fault took effect. */
 const COUNTED = {
   swallowedBytes: "bytes swallowed",
   heldBytes: "bytes held back",
@@ -96,7 +96,7 @@ const COUNTED = {
   refusedConnections: "connections refused",
 } as const satisfies Partial<Record<keyof LinkCounters, string>>;
 
-/** Sets an effect on links and takes it back. */
+/** Applies `effect` to `links` until healed. Returns undefined if there are no links to affect. */
 export async function strikeLinks(
   { system }: Arena,
   links: readonly Link[],
@@ -142,7 +142,7 @@ const PARTITION: Nemesis = {
   layer: "links",
   pace: { quietMs: [500, 1500], faultMs: [1200, 4000] },
   strike(arena) {
-    // Of three nodes no ring is broken.
+    // A ring of three nodes has no link to cut.
     const shapes = Object.keys(SHAPES).filter((shape) =>
       shape !== "ring" || arena.system.nodes.length > 3
     );

@@ -1,12 +1,13 @@
-// Damage to the files of a stopped Pontoon node, by the layout that src/wal/FORMAT.md gives: only before the durable mark,
-// where it can be told from a torn tail (RULES 2). Says what it did; undefined if there was nothing to do it to.
+// Corrupts the WAL and snapshot files of a stopped Pontoon node (see `src/wal/FORMAT.md`). The WAL
+// is corrupted only before the durable mark, where a node can distinguish corruption from a torn
+// tail (invariant: torn-tail-or-corrupt).
 
 import * as fs from "node:fs";
 import { crc32 } from "node:zlib";
 import { pick } from "../random.ts";
 import type { Random } from "../types.ts";
 
-/** A place in the log: everything before it is proven durable. */
+/** The durable mark: a WAL position before which all data is known to be durable. */
 export interface Mark {
   readonly segment: number;
   readonly offset: number;
@@ -15,7 +16,7 @@ export interface Mark {
 const SLOT_OFFSETS = [0, 4096] as const;
 const SLOT_BYTES = 64;
 const SLOT_MAGIC = "PONTMARK";
-/** Where a segment's batches begin. */
+/** Offset of the first batch in a segment. */
 const BATCHES_OFFSET = 4096;
 
 function readSlot(bytes: Uint8Array, offset: number): (Mark & { counter: number }) | undefined {
@@ -33,7 +34,7 @@ function readSlot(bytes: Uint8Array, offset: number): (Mark & { counter: number 
   };
 }
 
-/** The durable mark of a data directory; undefined if neither slot of it holds. */
+/** Reads the durable mark of a data directory. Returns undefined if neither slot is valid. */
 export function readMark(dataDir: string): Mark | undefined {
   const bytes = fs.readFileSync(`${dataDir}/wal/mark`);
   const slots = SLOT_OFFSETS.flatMap((offset) => readSlot(bytes, offset) ?? []);
@@ -43,7 +44,7 @@ export function readMark(dataDir: string): Mark | undefined {
 interface Segment {
   readonly sequence: number;
   readonly path: string;
-  /** Bytes that the mark covers, zeros at the end left out. */
+  /** Number of bytes before the mark, excluding trailing zeros. */
   readonly coveredBytes: number;
 }
 
@@ -54,7 +55,7 @@ function usedBytes(path: string): number {
   return end;
 }
 
-/** The segments that hold something before the mark, oldest first. */
+/** Returns the segments that have batches before the mark, oldest first. */
 function coveredSegments(dataDir: string): Segment[] {
   const mark = readMark(dataDir);
   if (mark === undefined) return [];
@@ -88,7 +89,7 @@ function placeIn(segment: Segment, random: Random): number {
   return BATCHES_OFFSET + Math.floor(random() * (segment.coveredBytes - BATCHES_OFFSET));
 }
 
-/** The ways of damaging, by name. */
+/** Kinds of corruption. Each returns a description, or undefined if there is no suitable file. */
 export const DAMAGES: Readonly<
   Record<string, (dataDir: string, random: Random) => string | undefined>
 > = {
@@ -110,7 +111,7 @@ export const DAMAGES: Readonly<
   },
   "delete-segment"(dataDir, random) {
     const segments = coveredSegments(dataDir);
-    // A log whose every segment is gone is refused, and an operator's matter.
+    // Keep at least one segment: without any, the node does not start until an operator intervenes.
     if (segments.length < 2) return undefined;
     const segment = pick(random, segments);
     fs.rmSync(segment.path);

@@ -1,5 +1,5 @@
-// Losses of what was not synced: power cuts, and syncs that fail and take their node with them (RULES 6: the node ends
-// itself, and what the sync was to cover may be gone).
+// Nemeses that lose unsynced writes: power loss and fsync failure. A node must exit when an fsync
+// fails, because the data that it covered may be lost (invariant: failed-sync-is-fatal).
 
 import { pick } from "../random.ts";
 import type { Arena, Machines, Nemesis, PowerCutLoss, Strike, SystemNode } from "../types.ts";
@@ -7,7 +7,7 @@ import { until } from "../../scripts/support/wait.ts";
 import { rest } from "../wait.ts";
 import { CHOICES, choose, namesOf } from "./targets.ts";
 
-/** A disk that is slow before the cut has something to lose. */
+/** Fsync delay before the power cut, so that unsynced writes accumulate. */
 const SLOW_SYNC_MS = 60;
 const SLOW_FOR_MS = 150;
 const EXIT_TIMEOUT_MS = 5000;
@@ -21,14 +21,14 @@ function lost(losses: readonly PowerCutLoss[]): { bit: boolean; detail: string }
   };
 }
 
-/** Cuts the power of nodes whose machines are set right with it. */
+/** Cuts the power of `targets` and clears their fsync faults. */
 async function cut(
   { system, random }: Arena,
   machines: Machines,
   targets: readonly SystemNode[],
   detail: string,
 ): Promise<Strike> {
-  // At the same instant, as far as can be: none of them may outlive another's loss by much.
+  // Cut all nodes concurrently, so that none has time to react to the loss of another.
   const cuts = targets.map((node) => machines.cutPower(node, random));
   const losses = await Promise.all(cuts);
   for (const node of targets) {
@@ -75,7 +75,7 @@ const FAILING_SYNC: Nemesis = {
     for (const node of targets) await machines.steer(node, { syncFails: true });
     const ended = () =>
       targets.filter(({ name }) => ends.slice(before).some(({ node }) => node === name));
-    // One that has nothing to sync lives on, until its log's mark is due.
+    // An idle node survives until it next syncs the WAL's durable mark.
     await until("each ends itself", EXIT_TIMEOUT_MS, () => {
       return arena.stopped() || ended().length === targets.length;
     }).catch(() => {});

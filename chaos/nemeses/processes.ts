@@ -1,5 +1,5 @@
-// Faults on processes: killed, stopped for a while, restarted one after the other. A kill keeps what the system's
-// page cache has; a power cut (power.ts) does not.
+// Process nemeses: kill, pause, rolling restart and swizzle. A kill preserves unsynced writes in
+// the page cache; see `power.ts` for faults that lose them.
 
 import { pick, shuffled } from "../random.ts";
 import type { Arena, Nemesis, Strike, SystemNode } from "../types.ts";
@@ -8,13 +8,16 @@ import { type Choice, CHOICES, choose, namesOf } from "./targets.ts";
 
 const TERMINATE_TIMEOUT_MS = 15_000;
 const READY_TIMEOUT_MS = 30_000;
-/** How often the next fault may meet nodes that are still beginning. Else they are waited for: some need seconds. */
+/**
+ * Probability of not waiting for restarted nodes, so that the next fault can hit them during
+ * startup.
+ */
 const AGAIN_AT_ONCE = 0.25;
 const BEGIN_TIMEOUT_MS = 10_000;
-/** Between the nodes of a staggered fault. */
+/** Maximum delay between two nodes in a staggered fault. */
 const STAGGER_MS = 400;
 
-/** Starts the nodes that have ended. */
+/** Starts those of `nodes` that are not running. */
 async function restartAll(arena: Arena, nodes: readonly SystemNode[]): Promise<void> {
   for (const node of nodes) await arena.system.restart(node);
 }
@@ -39,7 +42,7 @@ function paused({ system }: Arena, choice: string, targets: readonly SystemNode[
   return {
     targets: namesOf(targets),
     detail: choice,
-    // The kernel has said so of each before this exists.
+    // `pause` has already confirmed with the kernel that each process is stopped.
     verify: () => ({ bit: true, detail: `${targets.length} processes are stopped` }),
     heal: () => {
       for (const node of targets) system.resume(node);
@@ -77,7 +80,7 @@ const PAUSE: Nemesis = {
   strike: (arena) => pause(arena, pick(arena.random, CHOICES)),
 };
 
-/** One choice only, for a run that is to show one thing. */
+/** Variants of `kill` and `pause` with a fixed choice of targets. */
 export const PROCESS_SINGLES: readonly Nemesis[] = CHOICES.flatMap((choice) => [
   {
     ...KILL,

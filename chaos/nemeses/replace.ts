@@ -1,4 +1,5 @@
-// Disks that are replaced: nodes come back empty, one after the other, as fast as the cluster lets them.
+// Disk replacement nemesis: restarts each node in turn with an empty disk, as soon as the cluster
+// allows it.
 
 import type { Nemesis } from "../types.ts";
 

@@ -1,6 +1,6 @@
-// When nemeses strike: each layer of a system (its processes, its links, its machines) has one fault at a time, the
-// nemeses of the layer taking turns in random order; the layers go on beside each other. Whatever happens, every fault
-// is healed before this returns.
+// Fault scheduler. Each layer (nodes, links, machines) has at most one active fault, and its
+// nemeses take turns in random order. The layers run concurrently. Every fault is healed before the
+// scheduler returns, even after an error.
 
 import { between, seededRandom, shuffled } from "../random.ts";
 import type { Arena, Fault, Layer, Nemesis, Random, Strike, System } from "../types.ts";
@@ -10,15 +10,15 @@ export interface ScheduleOptions {
   readonly nemeses: readonly Nemesis[];
   readonly system: System;
   readonly random: Random;
-  /** Mean time from the end of a fault to the next one, instead of the nemesis' own. */
+  /** Mean interval between the end of a fault and the next fault. Overrides `Nemesis.pace`. */
   readonly quietMs?: number | undefined;
-  /** True when the run is over. */
+  /** Returns true when the run has ended. */
   readonly stopped: () => boolean;
-  /** Called when a fault begins, and again, with the same place in the list, when it has ended. */
+  /** Called when a fault starts and again when it ends, with the same index `place`. */
   readonly onFault?: (fault: Fault, place: number) => void;
 }
 
-/** A fault that no call has met by its end lasts this much longer. */
+/** Maximum extension of a fault that has not taken effect by its scheduled end. */
 const EXTENSION_MS = 2000;
 const ASK_AGAIN_MS = 200;
 const LAYERS: readonly Layer[] = ["nodes", "links", "machines"];
@@ -47,7 +47,8 @@ class Schedule {
 
   async #runTrack(track: readonly Nemesis[]): Promise<void> {
     const { system } = this.#options;
-    // Its own, so that what one layer draws does not depend on how fast the others are.
+    // Each layer has a separate generator, so that its choices do not depend on the timing of
+    // others.
     const random = seededRandom(Math.floor(this.#options.random() * 2 ** 32));
     const stopped = () => this.#stopped;
     const arena: Arena = { system, random, stopped };
@@ -84,7 +85,7 @@ class Schedule {
     tell({ untilMs: performance.now(), bit: bite.bit, detail });
   }
 
-  /** Lets a fault last, asks whether it bit, and heals it. */
+  /** Keeps a fault active for its duration, checks whether it took effect, and heals it. */
   async #endure(nemesis: Nemesis, strike: Strike, { random, stopped }: Arena) {
     try {
       await rest(between(random, nemesis.pace.faultMs), stopped);
@@ -101,10 +102,10 @@ class Schedule {
 }
 
 /**
- * Breaks and heals until `stopped`; on return everything is healed.
+ * Injects and heals faults until `stopped` returns true. If a nemesis throws, heals the remaining
+ * faults and rejects.
  *
- * @returns the faults that were done, in the order of their beginnings. Rejects with what went wrong in the bench
- * itself; then too everything that could be healed is.
+ * @returns the injected faults, in order of injection
  */
 export async function runNemeses(options: ScheduleOptions): Promise<readonly Fault[]> {
   const schedule = new Schedule(options);

@@ -1,25 +1,25 @@
-// Which nodes a fault hits.
+// Selects the target nodes of a fault.
 
 import { shuffled } from "../random.ts";
 import type { Arena, Layer, System, SystemNode } from "../types.ts";
 
-/** How many, and which. */
+/** A rule for selecting target nodes. */
 export type Choice = "one" | "minority" | "majority" | "all" | "leader";
 
-/** What most faults are drawn from. */
+/** The rules that most nemeses pick from at random. */
 export const CHOICES: readonly Choice[] = ["one", "minority", "majority", "leader", "all"];
 
-/** The most nodes that a cluster of `count` can lose. */
+/** Returns the size of the largest minority of `count` nodes, but at least 1. */
 export function minorityOf(count: number): number {
   return Math.max(1, Math.floor((count - 1) / 2));
 }
 
-/** How often each node came first, by system; a layer's name stands before that of the node. */
+/** How often each node was the first target, per system. Keys have the form "LAYER NODE". */
 const firsts = new WeakMap<System, Map<string, number>>();
 
 /**
- * The nodes in random order, but first one that came first least often in that layer. So each is hit soon, the leader
- * among them, also in systems that do not tell which node leads.
+ * Returns the nodes in random order, with those least often chosen first in `layer` at the front.
+ * Every node, and thus the leader, is soon targeted, even if the system does not report a leader.
  */
 export function inTurn({ system, random }: Arena, layer: Layer): SystemNode[] {
   const counts = firsts.get(system) ?? new Map<string, number>();
@@ -30,7 +30,9 @@ export function inTurn({ system, random }: Arena, layer: Layer): SystemNode[] {
   return nodes;
 }
 
-/** Nodes of the cluster, as `choice` says; the next in turn while there is no leader. */
+/**
+ * Selects the nodes for `choice`. If no leader is known, "leader" selects the next node in turn.
+ */
 export async function choose(arena: Arena, choice: Choice): Promise<SystemNode[]> {
   const { system } = arena;
   const { nodes } = system;

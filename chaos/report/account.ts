@@ -1,4 +1,5 @@
-// The counterexample as a witness would tell it: which node had answered what, when, and why the last answer is impossible.
+// Presents a counterexample as a table: which node returned what and when, and why one response is
+// impossible.
 
 import type { Judgement } from "../judge.ts";
 import type { Fault } from "../types.ts";
@@ -13,20 +14,20 @@ export interface AccountRow {
   readonly did: string;
   readonly answered: string;
   readonly note: string;
-  /** The answer that no order allows. */
+  /** True for the call that cannot be linearized. */
   readonly impossible: boolean;
 }
 
 export interface Account {
-  /** Absent where no single earlier answer contradicts the last one. */
+  /** One-sentence summary. Absent if no single earlier response contradicts the impossible one. */
   readonly sentence?: string;
   readonly rows: readonly AccountRow[];
 }
 
-/** Faults after which a node has started anew. */
+/** Matches the nemeses that restart a node. */
 const RESTARTS = /kill|restart|power-cut/;
 
-/** What an answer says of its key; undefined if that can't be put in a few words. */
+/** Describes what a response implies about its key, or returns undefined if that is not simple. */
 function said({ input, outcome }: RecordedCall): string | undefined {
   const { f, key, value } = input as { readonly f?: string; key?: unknown; value?: unknown };
   if (outcome?.type !== "ok" || key === undefined) return undefined;
@@ -53,7 +54,7 @@ function faultsDuring(call: RecordedCall, faults: readonly Fault[]): string {
   return kinds.size === 0 ? "" : `; in force: ${[...kinds].join(", ")}`;
 }
 
-/** The last call before `wrong` that was answered, and how long before. */
+/** Contrasts `wrong`, in one sentence, with the last call that completed before it started. */
 function contradiction(
   calls: readonly RecordedCall[],
   wrong: RecordedCall,
@@ -79,7 +80,7 @@ function contradiction(
   return `${before.node} had ${said(before)} ${since} before; ${who} ${answer}.`;
 }
 
-/** Undefined where there is no counterexample of single calls. */
+/** Builds the table. Returns undefined unless every counterexample operation is a recorded call. */
 export function accountOf(
   judgement: Judgement,
   calls: readonly RecordedCall[],
@@ -119,7 +120,7 @@ export function accountOf(
   };
 }
 
-/** How many calls show it. */
+/** Returns the heading of the table. */
 export function accountTitle({ rows }: Account): string {
   return `${counted(rows.length, "call")} that no order explains`;
 }

@@ -1,8 +1,8 @@
-// One call in a few words.
+// Short, human-readable descriptions of a call's input and output.
 
 import type { RecordedCall } from "../workloads/types.ts";
 
-/** `{"f":"put","key":"k1","value":3}` → `put k1 = 3`. */
+/** Formats an input, for example `{"f":"put","key":"k1","value":3}` as `put k1 = 3`. */
 export function shortInput(input: unknown): string {
   const { f, key, value, set, ifMatch, ifNoneMatch, ttl } = input as Record<string, unknown>;
   if (f === "txn") return "txn";

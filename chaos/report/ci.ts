@@ -1,10 +1,10 @@
-// What continuous integration reads: JUnit's XML, and a table for GitHub's summary of a job.
+// Reports for continuous integration: JUnit XML and a GitHub job summary.
 
 import { escapeControls } from "../../checker/mod.ts";
 import { escapeHtml } from "./html.ts";
 import type { RunResults } from "../run_record.ts";
 
-/** One run, and where its report is. */
+/** The results of a run and the directory of its report. */
 export interface ToldRun {
   readonly results: RunResults;
   readonly dir: string;
@@ -16,13 +16,13 @@ function wordOf({ valid }: RunResults): string {
   return WORDS[String(valid) as keyof typeof WORDS];
 }
 
-/** Characters that XML can't carry are left out; a database may print any. */
+/** Escapes text for XML, dropping the characters that XML cannot represent. */
 function xml(text: string): string {
   // deno-lint-ignore no-control-regex -- XML allows no such characters
   return escapeHtml(text.toWellFormed().replaceAll(/[\0-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]/g, ""));
 }
 
-/** A suite with a case for each run: a violation is a failure, what proved nothing an error. */
+/** Returns one test case per run. A violation is a `failure`; an inconclusive run is an `error`. */
 export function junitXml(runs: readonly ToldRun[]): string {
   const cases = runs.map(({ results, dir }) => {
     const { name, valid, reason, elapsedMs } = results;

@@ -1,5 +1,5 @@
-// What a report's page shows, worked out beforehand: the page itself knows neither models nor systems. Calls are
-// columns, because there are many.
+// Precomputes the data for a report page, so that the page's scripts need no knowledge of models or
+// systems. Calls are stored by column to keep the JSON small.
 
 import { nemesesText } from "../options.ts";
 import type { RunRecord, RunResults } from "../run_record.ts";
@@ -8,24 +8,24 @@ import { type Account, accountOf } from "./account.ts";
 import { shortInput, shortOutput } from "./call_words.ts";
 import { counted, number, seconds, subjectOf, titleOf, verdictWord } from "./words.ts";
 
-/** Operations from which on their texts are left out: the page stays light enough to mail. */
+/** Number of calls above which their descriptions are omitted, to limit the page size. */
 const TEXTS_MAX = 40_000;
 
-/** More marked calls than this would hide the rest. */
+/** Maximum number of highlighted calls. More would obscure the charts. */
 const MARKS_MAX = 40;
 
 export interface CallColumns {
-  /** Start, in milliseconds since clients started. */
+  /** Start time, in milliseconds since the clients started. */
   readonly at: readonly number[];
-  /** How long it took; null if its end is not known. */
+  /** Duration in milliseconds, or null if the call never completed. */
   readonly took: readonly (number | null)[];
   readonly kind: readonly number[];
   readonly node: readonly number[];
   readonly client: readonly number[];
-  /** 0: ok. 1: refused, did not happen. 2: unknown. */
+  /** 0: ok. 1: failed, with no effect. 2: unknown. */
   readonly outcome: readonly number[];
   readonly attempts: readonly number[];
-  /** Input and answer in short; empty if there are too many. */
+  /** Short description of each call. Empty if there are more than `TEXTS_MAX` calls. */
   readonly text: readonly string[];
 }
 
@@ -41,7 +41,7 @@ export interface PageFault {
 export interface PageSpan {
   readonly node: number;
   readonly term: number;
-  /** -1: it knew of none. */
+  /** Index of the leader, or -1 if the node knew none. */
   readonly leader: number;
   readonly from: number;
   readonly to: number;
@@ -61,10 +61,10 @@ export interface ReportData {
   readonly faults: readonly PageFault[];
   readonly elections: readonly { at: number; term: number; leader: string }[];
   readonly spans: readonly PageSpan[];
-  /** Calls that show what is wrong. */
+  /** Indexes of the calls that are involved in a violation. */
   readonly marks: readonly number[];
   readonly account?: Account;
-  /** Names of files beside the page. */
+  /** Paths of the other report files, relative to the page. */
   readonly files: readonly string[];
 }
 
@@ -87,7 +87,7 @@ function milliseconds(value: number): string {
     : seconds(value);
 }
 
-/** The longest time in which nothing succeeded, and when it began. */
+/** Returns the length and start of the longest period without a successful call. */
 function longestStall(
   { calls, elapsedMs }: RunRecord,
 ): { readonly ms: number; readonly at: number } {
@@ -137,7 +137,7 @@ function figuresOf(record: RunRecord): Figure[] {
       value: number(faults.length),
       note: faults.length === 0 ? "nothing was broken" : `${bit} really bit`,
     },
-    // Where the system does not say who leads, there is nothing to tell.
+    // Omit this statistic if the system does not report leaders.
     ...(elections.length === 0 ? [] : [{
       label: "leader changes",
       value: number(changes),
@@ -164,7 +164,7 @@ function columnsOf(record: RunRecord, kinds: readonly string[]): CallColumns {
   };
 }
 
-/** The counterexample's calls and those of the workload's own findings, as positions among the calls. */
+/** Returns the indexes of the calls in the counterexample and in the workload's violations. */
 function marksOf({ judgement, calls }: RunRecord): number[] {
   const { verdict, operations, flaws } = judgement;
   const places = new Set([
@@ -176,7 +176,7 @@ function marksOf({ judgement, calls }: RunRecord): number[] {
 
 export function reportData(record: RunRecord, results: RunResults): ReportData {
   const { options, faults, elections, spans } = record;
-  // Nodes that joined later stand in the spans only.
+  // Nodes that joined during the run appear only in the spans.
   const nodes = [...new Set([...record.nodes, ...spans.map(({ node }) => node)])];
   const kinds = [...new Set(record.calls.map(({ kind }) => kind))];
   const account = accountOf(record.judgement, record.calls, faults);

@@ -1,58 +1,61 @@
-// A run as a picture: a lifeline for each node, messages between them as arrows, elections, deaths and faults
-// beside them. Time runs downwards, stretched where much happens. Plain SVG without scripts.
+// Renders a message sequence diagram as static SVG: a lifeline per node, arrows for messages, and
+// marks for elections, crashes and faults. Time runs downwards on a non-linear scale that stretches
+// busy periods.
 
 import { escapeHtml } from "./html.ts";
 
-/** Messages of a picture; the last ones before its end. */
+/** Maximum number of messages drawn. The most recent ones are kept. */
 const MESSAGES_MAX = 500;
 const LEFT = 250;
-/** Of one node; narrower where there are many. */
+/** Width of a node's column in pixels. It shrinks towards `LANE_MIN` when there are many nodes. */
 const LANE = 230;
 const LANE_MIN = 100;
 const LANES_WIDTH = 2300;
 const TOP = 70;
-/** Least and greatest distance of two moments that follow each other, in pixels. */
+/** Minimum and maximum vertical distance between consecutive events, in pixels. */
 const STEP_MIN = 5;
 const STEP_MAX = 26;
 const PIXELS_PER_MS = 4;
-/** Marks keep this distance, so that their words can be read. */
+/** Minimum vertical distance between marks, so that their labels do not overlap. */
 const MARK_STEP = 13;
 
 export interface DiagramMessage {
   readonly from: string;
   readonly to: string;
   readonly sentMs: number;
-  /** Undefined if it never arrived. */
+  /** Delivery time, or undefined if the message was lost. */
   readonly deliveredMs?: number | undefined;
   readonly kind: string;
   readonly label: string;
 }
 
-/** Something that a node did or that was done to it. */
+/** An event on a lifeline. */
 export interface DiagramMark {
   readonly atMs: number;
-  /** Undefined for what concerns all. */
+  /** Undefined for an event that affects all nodes. */
   readonly node: string | undefined;
   readonly kind: "leader" | "start" | "end" | "fault" | "failure";
   readonly label: string;
 }
 
-/** What to draw. */
+/** Input of `renderDiagram`. */
 export interface DiagramSource {
   readonly title: string;
   readonly nodes: readonly string[];
   readonly messages: readonly DiagramMessage[];
   readonly marks: readonly DiagramMark[];
   readonly endMs: number;
-  /** Of each kind of message. */
+  /** Colour of each message kind. */
   readonly colours: Readonly<Record<string, string>>;
-  /** The kind that is left out where others tell enough, and has no words. */
+  /**
+   * Background message kind, such as heartbeats. It is unlabelled, and omitted from busy diagrams.
+   */
   readonly quiet?: string;
-  /** Where marks from before the first message can be read. */
+  /** Name of a file that lists the faults from before the first drawn message. */
   readonly marksFile?: string;
 }
 
-/** The picture as the text of an SVG file. */
+/** Returns the diagram as an SVG document. */
 export function renderDiagram(source: DiagramSource): string {
   const { title, nodes, messages, endMs, colours, quiet } = source;
   const telling = messages.filter(({ kind }) => kind !== quiet);
@@ -90,7 +93,7 @@ export function renderDiagram(source: DiagramSource): string {
   return parts.join("\n") + "\n";
 }
 
-/** Where on the page a moment is. */
+/** Maps times to vertical positions. */
 class TimeScale {
   readonly #times: number[];
   readonly #places: number[];
@@ -126,7 +129,7 @@ class TimeScale {
     this.height = place - TOP;
   }
 
-  /** Moments outside of the picture are at its edges. */
+  /** Returns the position of a time. Times outside the diagram are clamped to its edges. */
   at(ms: number): number {
     let low = 0;
     let high = this.#times.length - 1;
@@ -150,7 +153,7 @@ function legend(colours: DiagramSource["colours"], note: string): string {
   return [...entries, `<text class="t" x="10" y="52">${escapeHtml(note)}</text>`].join("\n");
 }
 
-/** Solid while the process lives. */
+/** Draws a node's lifeline: solid while its process is running, dashed otherwise. */
 function lifeline(
   node: string,
   x: number,

@@ -1,7 +1,8 @@
-// Writes histories as EDN, as Jepsen keeps them: a map an event, with :index, :time in nanoseconds, :process, :type,
-// :f and :value. Beside these stand :input and :output, which the checker here reads back without loss.
+// Converts a history to Jepsen's EDN format: one map per event, with `:index`, `:time` (in
+// nanoseconds), `:process`, `:type`, `:f` and `:value`. The extra `:input` and `:output` keys let
+// the checker read the history back without loss.
 
-/** JSON as EDN; strings that are names in Jepsen (types, functions, processes) are written by the caller. */
+/** Formats a JSON value as EDN. Strings stay strings; the caller writes keyword values itself. */
 function edn(value: unknown): string {
   if (value === null || value === undefined) return "nil";
   if (typeof value === "string") return JSON.stringify(value);
@@ -13,7 +14,7 @@ function edn(value: unknown): string {
   }}`;
 }
 
-/** Keywords where EDN can spell them. */
+/** Formats a map key as a keyword if possible, otherwise as a string. */
 function keyOf(key: string): string {
   return /^[A-Za-z][\w-]*$/.test(key) ? `:${key}` : JSON.stringify(key);
 }
@@ -32,12 +33,12 @@ interface Event {
   readonly timeMs: number;
 }
 
-/** What independent keys look like in Jepsen: [key value]. */
+/** Wraps a keyed value as `[key value]`, as `jepsen.independent` does. */
 function valueOf(input: Event["input"], value: unknown): unknown {
   return input?.key === undefined ? value : [input.key, value];
 }
 
-/** One line of history.ndjson after the other; returns the EDN of the same events. */
+/** Converts the lines of `history.ndjson` to EDN. */
 export function ednOf(lines: Iterable<string>): string {
   const open = new Map<number | string, Event>();
   const out: string[] = [];

@@ -1,4 +1,4 @@
-// Small helpers for pages written as text: escaping, marks, the head that all pages share.
+// HTML helpers shared by the report pages: escaping, icons and the page skeleton.
 
 import { STYLE } from "./style.ts";
 
@@ -6,12 +6,12 @@ export function escapeHtml(text: string): string {
   return text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll('"', "&quot;");
 }
 
-/** JSON that may stand inside a script element: "<" could end it. */
+/** Serializes JSON for a script element, escaping "<" so that the data cannot close the element. */
 export function scriptJson(value: unknown): string {
   return JSON.stringify(value).replaceAll("<", "\\u003c");
 }
 
-/** The sign of a bridge on boats. */
+/** The logo, a pontoon bridge, as inline SVG. */
 export const LOGO =
   `<svg width="26" height="18" viewBox="0 0 26 18" fill="none" stroke="currentColor" ` +
   `stroke-width="1.7" stroke-linecap="round" aria-hidden="true"><path d="M1.5 6.5h23M4 6.5v3.2a3 3 0 0 0 6 0V6.5M16 ` +
@@ -24,7 +24,7 @@ const SIGNS: Readonly<Record<string, string>> = {
   unknown: "M8 3.6v5.2M8 12v.2",
 };
 
-/** A sign for a verdict that does not rest on colour alone. */
+/** Returns an icon for a verdict, so that colour is not the only indicator. */
 export function sign(tone: string): string {
   return `<svg width="16" height="16" viewBox="0 0 16 16" fill="none" stroke="currentColor" stroke-width="2.2" ` +
     `stroke-linecap="round" stroke-linejoin="round" aria-hidden="true"><path d="${
@@ -32,7 +32,7 @@ export function sign(tone: string): string {
     }"/></svg>`;
 }
 
-/** A whole page that needs nothing from the network. */
+/** Wraps `body` in a self-contained HTML page. */
 export function htmlPage(title: string, body: string): string {
   return `<!doctype html>
 <html lang="en">

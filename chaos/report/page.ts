@@ -1,5 +1,6 @@
-// A run's report as one page that opens offline: the verdict in a sentence, charts over one axis of time, the
-// checker's own page with proof or counterexample, what the faults did, how to do it again.
+// Renders the report of a run as one self-contained HTML page: the verdict, charts on a shared time
+// axis, the checker's linearization or counterexample, the faults, and the command to repeat the
+// run.
 
 import { accountTitle } from "./account.ts";
 import type { ReportData } from "./data.ts";
@@ -12,7 +13,7 @@ import { callNear, describeAt } from "./script/tips.ts";
 import { startReport } from "./script/start.ts";
 import { seconds } from "./words.ts";
 
-/** Functions that the page runs by their source; they may use each other and nothing else. */
+/** Functions whose source text is embedded in the page. They may refer only to each other. */
 const SCRIPTS = [
   niceStep,
   timeText,
@@ -37,7 +38,7 @@ function why(data: ReportData): string {
     : `<ul>${
       flaws.slice(0, 8).map(({ message }) => `<li>${escapeHtml(message)}</li>`).join("")
     }</ul>`;
-  // The list says it all, where there is nothing else.
+  // Omit the reason if it only repeats the first item of the list.
   const isListed = list !== "" && reason.startsWith(flaws[0]!.message);
   return `<div class="why ${data.word.toLowerCase()}"><b>${
     valid === false ? "What it may not do" : "Why this run does not count"
@@ -92,7 +93,7 @@ function account({ account }: ReportData): string {
 <th>Asked</th><th>Answer</th><th>Why</th></tr></thead><tbody>${rows}</tbody></table></div>`;
 }
 
-/** The checker's page without what stands on this one already. */
+/** Hides the parts of the checker's page that the report already shows. */
 function framed(checkerPage: string): string {
   return checkerPage.replace("</head>", "<style>h1, .why { display: none }</style></head>");
 }
@@ -166,7 +167,7 @@ function again(data: ReportData): string {
   }</footer>`;
 }
 
-/** `checkerPage`: the checker's page on the same history; it opens in a frame of its own. */
+/** Returns the report's HTML. `checkerPage` is the checker's own page, embedded in an iframe. */
 export function reportPage(data: ReportData, checkerPage: string | undefined): string {
   const tone = data.word.toLowerCase();
   const figures = data.figures.map(({ label, value, note }) =>

@@ -1,4 +1,4 @@
-// The style sheet of the bench's pages. Colours of charts are variables, which the scripts read.
+// Stylesheet of the report pages. Chart colours are CSS variables, which the scripts read.
 
 export const STYLE = `
 :root { color-scheme: light dark;

@@ -1,11 +1,11 @@
-// A run in words: the verdict as one sentence, and small helpers for numbers and lists.
+// Text formatting for reports: the one-sentence verdict, numbers and lists.
 
 import { nemesesText, type RunOptions, systemWords } from "../options.ts";
 import type { Fault } from "../types.ts";
 import type { Valid } from "../outcome.ts";
 import type { RunRecord } from "../run_record.ts";
 
-/** Thousands are set apart: 12,345. */
+/** Formats a rounded number with thousands separators: "12,345". */
 export function number(value: number): string {
   return Math.round(value).toLocaleString("en");
 }
@@ -18,7 +18,7 @@ export function seconds(durationMs: number): string {
   return `${(durationMs / 1000).toFixed(durationMs < 9950 ? 1 : 0)} s`;
 }
 
-/** "a, b and c". */
+/** Formats a list as "a, b and c". */
 export function listed(items: readonly string[]): string {
   return items.length < 2 ? items.join("") : `${items.slice(0, -1).join(", ")} and ${items.at(-1)}`;
 }
@@ -39,16 +39,16 @@ export function systemTitle(name: string): string {
   return SYSTEM_NAMES[name] ?? systemWords(name);
 }
 
-/** What was run: a known bug that was put in is part of it. */
+/** Describes the system under test, including its mutant, if any. */
 export function subjectOf({ system, mutant }: Pick<RunOptions, "system" | "mutant">): string {
   const title = systemTitle(system);
   return mutant === undefined ? title : `${title} with the known bug ${mutant}`;
 }
 
-/** More kinds than this are not listed in a sentence. */
+/** Maximum number of fault kinds that are listed individually. */
 const KINDS_MAX = 4;
 
-/** "3 faults (2 × kill, 1 × pause)". */
+/** Summarizes the faults, for example "with 3 faults (2 × kill, 1 × pause)". */
 export function faultsText({ faults }: { readonly faults: readonly Fault[] }): string {
   if (faults.length === 0) return "without a fault";
   const counts = new Map<string, number>();
@@ -60,7 +60,7 @@ export function faultsText({ faults }: { readonly faults: readonly Fault[] }): s
   return `through ${counted(faults.length, "fault")} (${kinds.join(", ")})`;
 }
 
-/** What each workload holds a system to, where it is more or something else than single keys that are linearizable. */
+/** Property that each workload checks, if it is not single-key linearizability. */
 const PROMISES: Readonly<Record<string, string>> = {
   bank: "strictly serializable",
   txn: "strictly serializable",
@@ -71,7 +71,7 @@ const PROMISES: Readonly<Record<string, string>> = {
   watch: "correct",
 };
 
-/** The verdict with what it rests on. */
+/** Returns the verdict and its basis as one sentence. */
 export function sentenceOf(record: RunRecord): string {
   const { valid, counts, options, elections, elapsedMs, judgement } = record;
   const system = subjectOf(options);

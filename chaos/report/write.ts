@@ -1,5 +1,5 @@
-// Writes a run's report: history, results, page. The nodes' logs are there already; their data is kept only where it
-// may show why something went wrong.
+// Writes a run's report files: the EDN history, `results.json` and the HTML page. The nodes' data
+// directories are deleted unless the run found a violation.
 
 import { renderPage } from "../../checker/mod.ts";
 import { okByKind } from "../gates.ts";
@@ -46,7 +46,7 @@ export function resultsOf(record: RunRecord): RunResults {
   };
 }
 
-/** The files that are made of a record, by name. */
+/** Returns the contents of the files that are generated from `record`, by file name. */
 export function reportFiles(record: RunRecord): Record<string, string> {
   const results = resultsOf(record);
   const { verdict, operations, model } = record.judgement;
@@ -60,7 +60,7 @@ export function reportFiles(record: RunRecord): Record<string, string> {
   };
 }
 
-/** Writes everything into `dir`, which holds history.ndjson and the nodes' logs already. */
+/** Writes the report into `dir`, which already contains `history.ndjson` and the node logs. */
 export function writeReport(record: RunRecord, dir: string): void {
   const history = Deno.readTextFileSync(`${dir}/history.ndjson`);
   const files = { "history.edn": ednOf(history.split("\n")), ...reportFiles(record) };
@@ -68,7 +68,7 @@ export function writeReport(record: RunRecord, dir: string): void {
   if (record.valid !== false) dropData(`${dir}/nodes`);
 }
 
-/** Data directories go, logs stay. */
+/** Deletes the data directories and keeps the logs. */
 function dropData(dir: string): void {
   try {
     for (const entry of Deno.readDirSync(dir)) {

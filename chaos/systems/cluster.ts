@@ -1,5 +1,5 @@
-// A system whose nodes are processes: starts, breaks and ends them, and knows which of them belong to the cluster.
-// What a node's command is and what it says of itself comes from outside.
+// Generic `System` whose nodes are local processes. It starts, signals and supervises them and
+// tracks membership. A `SystemKind` supplies the system-specific commands and status queries.
 
 import { ProxyLinks } from "../links/proxy_links.ts";
 import type {
@@ -19,32 +19,38 @@ import { type Command, type NodeControl, NodeProcess } from "./node_process.ts";
 import { PlacedNode } from "./placed_node.ts";
 import type { Layout, Place } from "./places.ts";
 
-/** What makes one kind of system. */
+/** The system-specific parts of a `Cluster`. */
 export interface SystemKind {
   readonly name: string;
   readonly features: readonly Feature[];
   readonly abilities: readonly Ability[];
   readonly leases?: Leases;
-  /** Path of the HTTP API that answers 2xx once a node serves. */
+  /** HTTP path that returns 2xx when a node is ready. */
   readonly readyPath: string;
-  /** Any answer at that path will do, whatever its status. Default: false. */
+  /** If true, any response from `readyPath` means ready, whatever its status. Default: false. */
   readonly anyAnswer?: boolean;
-  /** The node's command; `joining`: it was no first node of the cluster. */
+  /**
+   * Returns the command that starts a node. `joining` is true unless the node is an initial member.
+   */
   command(place: Place, layout: Layout, joining: boolean): Command;
-  /** What holds a node's process. Default: {@linkcode NodeProcess}. */
+  /** Creates the controller of a node's process. Default: {@linkcode NodeProcess}. */
   process?(place: Place, onOwnEnd: (code: number) => void): NodeControl;
-  /** A process that stands between the clients and the nodes, and is no part of what is broken. */
+  /** Gateway process between the clients and the nodes. It is not subject to faults. */
   readonly companion?: Command;
-  /** What a node says of its partitions. */
+  /** Queries a node for the term and leader of its partitions. */
   status(place: Place, layout: Layout): Promise<readonly PartitionStatus[] | undefined>;
-  /** Rejects if a node that serves does not tell what it should; asked once of each, before anything counts. */
+  /**
+   * Startup check, called once per ready node before the workload. Rejects if the node is unfit.
+   */
   examine?(place: Place, layout: Layout): Promise<void>;
-  /** What a node's own clock says. Default: `wallMs` of the answer at the ready path, or its header Date. */
+  /**
+   * Reads a node's wall clock. Default: `wallMs` in the `readyPath` response, or its `Date` header.
+   */
   clock?(place: Place): Promise<number>;
   versions(): Promise<Record<string, string>>;
-  /** Called at the end, when all nodes are gone. */
+  /** Releases resources after all nodes have been stopped. */
   close?(): Promise<void>;
-  /** Further parts, where the system has them. */
+  /** Factories for the optional capabilities. */
   readonly machines?: (cluster: Cluster) => Machines;
   readonly membership?: (cluster: Cluster) => Membership;
 }
@@ -52,27 +58,27 @@ export interface SystemKind {
 export interface ClusterOptions {
   readonly kind: SystemKind;
   readonly layout: Layout;
-  /** Places that start as the cluster, the first ones; the rest are spares. */
+  /** Number of initial members. The remaining places in `layout` are spares. */
   readonly nodes: number;
   readonly seed: number;
-  /** Links that are not a proxy's; closed at the end. */
+  /** Links to use instead of the proxy. The cluster closes them when it stops. */
   readonly links?: Links;
-  /** Where a node's command runs, if not here. */
+  /** Wraps a node's command, for example to run it in a network namespace. */
   readonly wrap?: (command: Command, place: Place) => Command;
 }
 
 const START_TIMEOUT_MS = 40_000;
 const PROBE_TIMEOUT_MS = 1000;
-/** Time after which a node that ended by itself is started again, as by a supervisor. */
+/** Delay before a node that exited unexpectedly is restarted, as a supervisor would. */
 const RESTART_DELAY_MS = 500;
-/** A node that ends so often while it is waited for will never serve. */
+/** Number of exits during one readiness wait after which the node is considered crash-looping. */
 const HOPELESS_ENDS = 6;
 
-/** A node as the cluster keeps it. */
+/** A node of a `Cluster`. */
 export class ClusterNode extends PlacedNode {
-  /** It ended by itself, and was to be paused when it was to be started again. */
+  /** True if the node was due for an automatic restart while paused. `resume` then restarts it. */
   owedRestart = false;
-  /** It was no first node: it needs the address of a member to join. */
+  /** True if the node is not an initial member and must join through an existing member. */
   joining: boolean;
 
   constructor(place: Place, joining: boolean, process: NodeControl) {
@@ -81,13 +87,13 @@ export class ClusterNode extends PlacedNode {
   }
 }
 
-/** Whether `url` answers 2xx now. */
+/** Returns whether `url` responds with 2xx. */
 export async function answers(url: string): Promise<boolean> {
   const status = await statusAt(url);
   return status !== undefined && status >= 200 && status < 300;
 }
 
-/** The status that `url` answers now; undefined without an answer. */
+/** Returns the HTTP status of `url`, or undefined if there is no response. */
 async function statusAt(url: string): Promise<number | undefined> {
   try {
     const response = await fetch(url, { signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) });
@@ -142,7 +148,7 @@ export class Cluster implements System {
     return this.#members;
   }
 
-  /** Nodes outside the cluster. */
+  /** Nodes that are not members. */
   get spares(): readonly ClusterNode[] {
     return this.#everyone.filter((node) => !this.#members.includes(node));
   }
@@ -282,7 +288,7 @@ export class Cluster implements System {
     }, RESTART_DELAY_MS);
   }
 
-  // ---------------------------------------------------------------------------- for the system's parts
+  // The following methods are for `Machines` and `Membership` implementations.
 
   own(node: SystemNode): ClusterNode {
     const own = this.#everyone.find(({ name }) => name === node.name);
@@ -290,13 +296,13 @@ export class Cluster implements System {
     return own;
   }
 
-  /** A spare node has become a member. */
+  /** Records that a spare has joined the cluster. */
   admit(node: ClusterNode): void {
     node.joining = true;
     this.#members.push(node);
   }
 
-  /** A member is one no longer. */
+  /** Records that a member has left the cluster. */
   dismiss(node: ClusterNode): void {
     this.#members = this.#members.filter((one) => one !== node);
   }

@@ -1,16 +1,16 @@
-// How a node that is a Deno program is started.
+// Builds the command line for a node that is a Deno program.
 
 import type { Command } from "./node_process.ts";
 
-/** Path of a file given relative to a module. */
+/** Resolves `relative` against the module URL `base` and returns a file system path. */
 export function localPath(relative: string, base: string): string {
   return decodeURIComponent(new URL(relative, base).pathname);
 }
 
-/** This repository; ends with a slash. */
+/** Root directory of this repository, with a trailing slash. */
 export const ROOT = localPath("../../", import.meta.url);
 
-/** Runs `script` as the tree at `root` has it configured. */
+/** Returns the command that runs `script` with the `deno.json` in `root`. */
 export function denoCommand(
   permissions: readonly string[],
   script: string,

@@ -1,4 +1,5 @@
-// Deno KV behind the bench: one process that serves Deno.openKv by the clients' API.
+// Deno KV as a system under test: one gateway process that serves a local `Deno.openKv` database
+// through the key API.
 
 import type { SystemKind } from "./cluster.ts";
 import { denoCommand, localPath } from "./deno_command.ts";

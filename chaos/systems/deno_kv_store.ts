@@ -1,4 +1,5 @@
-// A database of Deno KV, a local file or a remote one, as a store behind the clients' API.
+// Implements the gateway's `Store` on a local or remote Deno KV database. Transactions use
+// optimistic concurrency control: read the keys, then commit with versionstamp checks.
 
 import {
   apply,
@@ -12,7 +13,10 @@ import {
 
 type Entry = Deno.KvEntryMaybe<string | Deno.KvU64>;
 
-/** A versionstamp as a number. Deno's own counter is in the upper eight of ten bytes, Pontoon's in the lower. */
+/**
+ * Converts a 10-byte versionstamp to a number. Deno's counter is in the upper 8 bytes, and
+ * Pontoon's is in the lower 8.
+ */
 function revisionOf(versionstamp: string): number {
   const stamp = BigInt(`0x${versionstamp}`);
   return Number(stamp >= 1n << 64n ? stamp >> 16n : stamp);
@@ -24,21 +28,21 @@ function found(entry: Entry): Found | undefined {
   return { text, revision: revisionOf(entry.versionstamp) };
 }
 
-/** Tries of one transaction against others on the same keys. */
+/** Maximum number of attempts of a transaction that conflicts with others. */
 const TRIES_MAX = 50;
-/** Keys that one getMany takes. */
+/** Maximum number of keys in one `getMany`. */
 const READ_MAX = 10;
 
-/** Stands for the revision of a transaction that has not been committed yet. */
+/** Placeholder for the revision of the uncommitted transaction. */
 const OWN = -1;
 
-/** A transaction that reads what it has written itself is told its own revision. */
+/** Replaces `OWN` with the commit revision in a read of the transaction's own write. */
 function dated(result: Result, revision: number): Result {
   if (result.op !== "get" || result.found?.revision !== OWN) return result;
   return { op: "get", found: { ...result.found, revision } };
 }
 
-/** How long a mark of a commit stays. */
+/** TTL of a commit marker. */
 const MARK_MS = 60_000;
 
 export class KvStore implements Store {
@@ -46,8 +50,9 @@ export class KvStore implements Store {
   readonly #isRemote: boolean;
 
   /**
-   * Of a remote database each commit leaves a mark: Deno's client sends a commit again whose answer was lost. It takes
-   * effect once, since the mark must be new, and then the client hears that a check failed.
+   * If `isRemote`, every commit also creates a unique marker key. Deno's client resends a commit
+   * whose response was lost, and the duplicate then fails its checks. The marker distinguishes this
+   * case from a real conflict.
    */
   constructor(kv: Deno.Kv, isRemote = false) {
     this.#kv = kv;
@@ -74,8 +79,8 @@ export class KvStore implements Store {
       const operations = succeeded ? then : otherwise;
       const { results, atomic } = this.#apply(operations, entryOf);
       if (operations.every(({ op }) => op === "get")) {
-        // One snapshot serves a getMany: nothing was written, nothing has to be checked. Several were one only if none
-        // of the entries has changed since.
+        // One `getMany` reads a snapshot and needs no validation. Several calls are consistent only
+        // if no entry has changed since.
         if (keys.length > READ_MAX && !(await this.#commit(atomic)).ok) continue;
         const revisions = results.map((one) => one.op === "get" ? one.found?.revision ?? 0 : 0);
         return { succeeded, revision: Math.max(0, ...revisions), results };
@@ -123,7 +128,10 @@ export class KvStore implements Store {
   }
 }
 
-/** The database of a server, HOST:PORT. It is opened when it is first needed: a node that is not there yet can't be. */
+/**
+ * Returns a store for the KV Connect server at `target` (HOST:PORT). It connects on first use,
+ * because the server may not be running yet.
+ */
 export function remoteStore(target: string): Store {
   Deno.env.set("DENO_KV_ACCESS_TOKEN", "any");
   let opened: Promise<KvStore> | undefined;

@@ -1,4 +1,4 @@
-// The machines of chaos/faulty/node.ts, steered through their files.
+// Implements `Machines` for nodes that run `chaos/faulty/node.ts`, through their control files.
 
 import { machineFiles, type MachineStatus, readJson, writeJson } from "../faulty/machine.ts";
 import { cutPower } from "../faulty/power_cut.ts";
@@ -29,11 +29,11 @@ export class FaultyMachines implements Machines {
     const node = this.#cluster.own(given);
     const generation = ++this.#generation;
     const { control, status } = machineFiles(node.dataDir);
-    // JSON leaves out what is undefined.
+    // Undefined values clear a setting, because JSON omits them.
     const settings = { ...this.#settings.get(node.name), ...change } as MachineSettings;
     this.#settings.set(node.name, settings);
     writeJson(control, { generation, settings });
-    // A node that is down goes by it from its start on.
+    // A node that is down reads the settings when it starts.
     await until(`the machine of ${node.name} is steered`, STEER_TIMEOUT_MS, () => {
       if (!node.running || node.down) return true;
       return (readJson<MachineStatus>(status)?.generation ?? -1) >= generation;

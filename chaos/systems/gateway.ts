@@ -1,10 +1,14 @@
-// The clients' API in front of another store: a process of its own, a port for each node of it. Arguments: the kind of
-// store, and a JSON list of fronts. Ends with its standard input.
+// Entry point of the gateway process, which serves the key API on top of another store, with one
+// port per node. Its arguments are the store's name and a JSON list of `Front`s. It exits when
+// stdin closes.
 
 import type { Front } from "./gateways.ts";
 import { keyApi, type Store } from "./key_api.ts";
 
-/** Loaded when needed: a client's library asks for permissions of its own. */
+/**
+ * Store factories by name. They import lazily because each client library needs different
+ * permissions.
+ */
 const STORES: Readonly<Record<string, (target: string) => Promise<Store>>> = {
   "etcd": async (target) => (await import("./foreign/etcd_store.ts")).etcdStore(target),
   "redis": async (target) => (await import("./foreign/redis_store.ts")).redisStore(target),
@@ -26,7 +30,7 @@ export function serve(listen: string, handler: (request: Request) => Promise<Res
   Deno.serve({ hostname, port: Number(port), onListen: () => {} }, handler);
 }
 
-/** Ends the process with its standard input. */
+/** Exits the process when stdin closes. */
 export async function endWithInput(): Promise<never> {
   const buffer = new Uint8Array(64);
   while (await Deno.stdin.read(buffer) !== null);

@@ -1,26 +1,29 @@
-// Where gateways stand before nodes that don't speak the clients' API, and how the process is started that holds them.
+// Address layout and command line of the gateway process, for systems that do not speak the key
+// API.
 
 import { freePorts } from "../../scripts/support/ports.ts";
 import { denoCommand, localPath } from "./deno_command.ts";
 import type { Command } from "./node_process.ts";
 import type { Layout } from "./places.ts";
 
-/** One node's gateway: where clients reach it, and where it goes. HOST:PORT, or what its store takes for a target. */
+/** One node's gateway: its listen address, and the target that is passed to its store. */
 export interface Front {
   readonly listen: string;
   readonly target: string;
 }
 
 const GATEWAY = localPath("./gateway.ts", import.meta.url);
-/** What clients' libraries look at when they are loaded. */
+/** Permissions that the client libraries need. */
 const PERMISSIONS = ["--allow-net", "--allow-env", "--allow-read", "--allow-sys"];
 
-/** `store`: its name in gateway.ts. */
+/** Returns the command that starts the gateway. `store` is a store name in `gateway.ts`. */
 export function gatewayCommand(store: string, fronts: readonly Front[]): Command {
   return denoCommand(PERMISSIONS, GATEWAY, [store, JSON.stringify(fronts)]);
 }
 
-/** The layout with a gateway before each node, and where each gateway has to go. */
+/**
+ * Returns a layout in which clients reach each node through a gateway, and the gateways' settings.
+ */
 export function withGateways(layout: Layout): {
   readonly layout: Layout;
   readonly fronts: readonly Front[];

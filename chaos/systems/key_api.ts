@@ -1,5 +1,6 @@
-// The part of Pontoon's HTTP API that the bench's clients use, in front of any store that has transactions: so that
-// other systems are driven by the same clients. What a store leaves undecided stays undecided.
+// Implements the key API, the subset of Pontoon's HTTP API that the workloads use, on top of any
+// transactional `Store`. This lets the same workloads test other systems. A definite failure maps
+// to 503, and an indeterminate write to 504.
 
 /** A comparison of `POST /txn`. */
 export type Compare =
@@ -16,14 +17,14 @@ export type Operation =
     readonly op: "put";
     readonly key: string;
     readonly text: string;
-    /** Time to live; only stores that have such a thing are asked for it. */
+    /** TTL of the key. Set only for stores that support TTLs. */
     readonly ttlMs?: number;
   }
   | { readonly op: "delete"; readonly key: string };
 
-/** What a watcher is told. */
+/** An event of a watch stream. */
 export type WatchEvent =
-  /** Everything up to this revision is known: the watch begins there. */
+  /** The revision after which the watch starts. */
   | { readonly event: "progress"; readonly revision: number }
   | {
     readonly event: "put";
@@ -32,10 +33,10 @@ export type WatchEvent =
     readonly revision: number;
   }
   | { readonly event: "delete"; readonly key: string; readonly revision: number }
-  /** What came after the place where the watch was to go on is no longer known. */
+  /** The history after the resume position is no longer available. */
   | { readonly event: "gone" };
 
-/** What an operation did. */
+/** Result of one operation. */
 export type Result =
   | { readonly op: "get"; readonly found: { text: string; revision?: number } | undefined }
   | { readonly op: "put"; readonly created: boolean }
@@ -43,38 +44,44 @@ export type Result =
 
 export interface TransactionResult {
   readonly succeeded: boolean;
-  /** The transaction's own; absent if the store gives none to one that changes nothing. */
+  /** Revision of the transaction. May be absent if the transaction changed nothing. */
   readonly revision?: number;
   readonly results: readonly Result[];
 }
 
-/** A store behind the API. */
+/** Backend of the key API. */
 export interface Store {
-  /** Atomic. Rejects with StoreError, or with anything else if its fate is unknown. */
+  /**
+   * Executes a transaction atomically. Rejects with `StoreError` if it definitely had no effect,
+   * and with any other error if the outcome is unknown.
+   */
   transact(
     compares: readonly Compare[],
     then: readonly Operation[],
     otherwise: readonly Operation[],
   ): Promise<TransactionResult>;
-  /** Whether it takes requests now. Default: always. */
+  /** Returns whether the store can serve requests. Default: true. */
   ready?(): Promise<boolean>;
-  /** Tells of every write to keys with `prefix`, from now on or after the revision `after`. */
+  /** Streams the writes to keys with `prefix`, starting now or after the revision `after`. */
   watch?(prefix: string, after: number | undefined, signal: AbortSignal): AsyncIterable<WatchEvent>;
-  /** Adds to a number, which begins at 0; resolves to the new one if the store tells it. Rejects like `transact`. */
+  /**
+   * Increments a counter that starts at 0. Returns the new value, if known. Rejects like
+   * `transact`.
+   */
   add?(key: string, by: number): Promise<number | undefined>;
   readonly queues?: Queues;
 }
 
-/** Jobs that are given to one client each. All reject like `transact`. */
+/** Job queues that deliver each job to one client. All methods reject like `Store.transact`. */
 export interface Queues {
   push(queue: string, job: string): Promise<void>;
-  /** Undefined: none waits. */
+  /** Takes a job, or returns undefined if the queue is empty. */
   take(queue: string): Promise<string | undefined>;
-  /** All jobs that wait, and all that were taken. */
+  /** Returns all waiting jobs and all taken jobs. */
   look(queue: string): Promise<{ waiting: readonly string[]; taken: readonly string[] }>;
 }
 
-/** The store refused: nothing happened, and nothing will. */
+/** A definite failure: the request did not and will not take effect. */
 export class StoreError extends Error {
   override name = "StoreError";
 }
@@ -137,7 +144,7 @@ async function handleKey(store: Store, request: Request, key: string): Promise<R
   const { succeeded, revision, results } = await store.transact(conditions, [operation], [get]);
   const [result] = results;
   if (!succeeded) {
-    // A store may say no more than that the condition failed.
+    // Some stores do not return the current revision when a condition fails.
     const found = result?.op === "get" ? result.found ?? { revision: 0 } : undefined;
     const current = found?.revision;
     return Response.json({ code: "condition-failed", revision: current }, { status: 412 });
@@ -184,7 +191,7 @@ async function handleTransaction(store: Store, request: Request): Promise<Respon
   });
 }
 
-/** The one partition that watchers hear of. */
+/** Partition ID that is reported to watchers. */
 const PARTITION = "1";
 
 function eventText(told: WatchEvent): string {
@@ -235,7 +242,7 @@ async function handleQueue(
   return Response.json({});
 }
 
-/** A handler for Deno.serve. */
+/** Returns a `Deno.serve` handler that serves the key API from `store`. */
 export function keyApi(store: Store): (request: Request) => Promise<Response> {
   return async (request) => {
     const { pathname } = new URL(request.url);
@@ -275,13 +282,13 @@ export function keyApi(store: Store): (request: Request) => Promise<Response> {
   };
 }
 
-/** A value as JSON, and when it was written. */
+/** A stored value, as JSON, and its revision. */
 export interface Found {
   readonly text: string;
   readonly revision: number;
 }
 
-/** Carries out `operations` on `present`, writes under `revision`. */
+/** Applies `operations` to the map `present`, giving writes the revision `revision`. */
 export function apply(
   operations: readonly Operation[],
   present: Map<string, Found>,
@@ -297,7 +304,7 @@ export function apply(
   });
 }
 
-/** Whether `compare` holds for what is there. Texts compare as the stores keep them. */
+/** Evaluates a comparison against a key's record. Values are compared as JSON strings. */
 export function holds(
   compare: Compare,
   found: Found | undefined,

@@ -1,4 +1,4 @@
-// The systems that can be put behind the bench, by name.
+// Registry and factory of the systems under test.
 
 import { resolve } from "node:path";
 import { createNetwork, namespaceOf, netnsObstacle } from "../links/netns.ts";
@@ -28,37 +28,37 @@ export const SYSTEM_NAMES: readonly string[] = [
   ...WRONG_SYSTEMS,
 ];
 
-/** Systems whose nodes tell each other where they are: no proxy stands between them. */
+/** Systems whose nodes advertise their own addresses, which bypasses the proxy. */
 export const ANNOUNCED: ReadonlySet<string> = new Set(
   FOREIGN.filter(({ links }) => links === undefined).map(({ name }) => name),
 );
 
-/** How a system is set up for one run. */
+/** Options for `createSystem`. */
 export interface SystemOptions {
   readonly name: string;
-  /** Ignored by systems that have one node only. */
+  /** Number of nodes. Ignored by single-node systems. */
   readonly nodes: number;
-  /** Nodes that are not in the cluster and could join it, where the system knows such a thing. Default: 0. */
+  /** Number of spare nodes, for systems that support membership changes. Default: 0. */
   readonly spares?: number;
-  /** Holds data directories and logs; created. */
+  /** Directory for data and logs. It is created if necessary. */
   readonly dir: string;
-  /** What stands in the links. Default: "none". */
+  /** Mechanism for link faults. Default: "none". */
   readonly net?: "none" | "proxy" | "netns";
-  /** Runs nodes on machines that can be made to misbehave, where the system knows such a thing. Default: false. */
+  /** Enables clock and disk fault injection, where supported. Default: false. */
   readonly faulty?: boolean;
   readonly seed: number;
-  /** The tree that Pontoon is run from; ends with a slash. Default: this repository. */
+  /** Checkout to run Pontoon from, with a trailing slash. Default: this repository. */
   readonly root?: string;
-  /** Further flags of every node of Pontoon. */
+  /** Additional flags for every Pontoon node. */
   readonly flags?: readonly string[];
-  /** Of a program that is given by its command line: the paths that it was given with. */
+  /** Readiness and leader paths of a `cmd:` system. */
   readonly program?: Omit<ProgramOptions, "command">;
   readonly maelstrom?: MaelstromOptions;
-  /** Lets nodes be killed that have no place of their own to keep anything. Default: false. */
+  /** Allows killing Maelstrom nodes, which have no durable storage. Default: false. */
   readonly mayKill?: boolean;
 }
 
-/** A kind of system with the names of all its nodes, spares last. */
+/** A resolved system: its factory and its node names, with the spares last. */
 interface Wanted {
   readonly kind: (layout: Layout) => { readonly kind: SystemKind; readonly layout: Layout };
   readonly names: readonly string[];
@@ -127,13 +127,14 @@ function wanted(options: SystemOptions): Wanted {
 }
 
 /**
- * A system by name, not started yet. With "netns" the network is there already: it goes with `stop`.
+ * Creates a system without starting it. With "netns" this creates the network, which `stop`
+ * removes.
  *
- * @throws Error if there is no such system, or if it can't run here
+ * @throws Error if the system is unknown or cannot run on this machine
  */
 export async function createSystem(options: SystemOptions): Promise<System> {
   const { net = "none", seed } = options;
-  // Programs run in other folders.
+  // Use an absolute path, because nodes may have a different working directory.
   const dir = resolve(options.dir);
   Deno.mkdirSync(dir, { recursive: true });
   if (options.name.startsWith(MAELSTROM_PREFIX)) {

@@ -1,44 +1,48 @@
-// One node's process: started in a session of its own, its log written straight into a file, its standard input the
-// lifeline that ends it when the bench is gone. A stopped process would never see that, so on Linux the kernel is
-// asked to kill it when the bench dies. Ends processes by their own id only.
+// Controls the process of one node. It runs in its own session and writes its output directly to a
+// log file.
+//
+// The node exits when its stdin closes, so that it does not outlive the runner. A paused process
+// cannot notice that, so on Linux it also gets a parent-death signal.
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, existsSync, openSync, readFileSync } from "node:fs";
 import { until } from "../../scripts/support/wait.ts";
 
-/** What to run. */
+/** A program to run. */
 export interface Command {
   readonly program: string;
   readonly args: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
-  /** Where it runs. Default: where the bench does. */
+  /** Working directory. Default: that of the runner. */
   readonly folder?: string;
 }
 
-/** What the bench does with the process of a node. */
+/** Operations on the process of a node. */
 export interface NodeControl {
-  /** True while it exists, paused or not. */
+  /** True while the process exists, even if paused. */
   readonly running: boolean;
-  /** What it said last of why it ended; empty if it said nothing. */
+  /** The last error message in the node's log, or "" if there is none. */
   readonly lastWords: string;
-  /** Starts it unless it runs. */
+  /** Starts the process unless it is already running. */
   start(command: Command): void;
-  /** SIGKILL; resolves when it is gone. */
+  /** Sends SIGKILL and waits for the process to exit. */
   kill(): Promise<void>;
-  /** SIGTERM; resolves with the exit code, -1 if a signal ended it. Rejects, having killed it, after `timeoutMs`. */
+  /**
+   * Sends SIGTERM and resolves to the exit code (-1 for a signal). Kills and rejects on timeout.
+   */
   terminate(timeoutMs: number): Promise<number>;
-  /** SIGSTOP; resolves when the kernel says that it is stopped. */
+  /** Sends SIGSTOP and waits until the kernel reports the process as stopped. */
   pause(): Promise<void>;
   resume(): void;
-  /** Called once, after the last end. */
+  /** Releases resources. Called once, after the final exit. */
   close?(): void;
 }
 
-/** Sets what the kernel does with the child when its parent is gone; part of every Debian. */
+/** The util-linux tool that sets the parent-death signal. */
 const SETPRIV = "/usr/bin/setpriv";
-/** The kernel stops a process within microseconds; this is for a loaded machine. */
+/** Timeout for SIGSTOP to take effect. It is generous to allow for a loaded machine. */
 const PAUSE_TIMEOUT_MS = 5000;
-/** How much of the end of a log is searched for the reason of an end. */
+/** Size of the log tail that is searched for the exit reason. */
 const LOG_TAIL_BYTES = 16 * 1024;
 
 export class NodeProcess implements NodeControl {
@@ -48,7 +52,9 @@ export class NodeProcess implements NodeControl {
   #child: ChildProcess | undefined;
   #ended: Promise<number> = Promise.resolve(0);
 
-  /** `onOwnEnd`: called when the process ends without having been asked to; -1 if a signal ended it. */
+  /**
+   * `onOwnEnd` is called with the exit code (-1 for a signal) if the process exits unexpectedly.
+   */
   constructor(logFile: string, onOwnEnd: (code: number) => void = () => {}) {
     this.#logFile = logFile;
     this.#onOwnEnd = onOwnEnd;
@@ -58,7 +64,6 @@ export class NodeProcess implements NodeControl {
     return this.#child !== undefined;
   }
 
-  /** The last thing that the log says of an error. */
   get lastWords(): string {
     const lines = new TextDecoder().decode(readFileSync(this.#logFile).subarray(-LOG_TAIL_BYTES))
       .split("\n");
@@ -78,7 +83,7 @@ export class NodeProcess implements NodeControl {
       stdio: ["pipe", log, log],
     });
     closeSync(log);
-    // Nothing is written to it; closing the lifeline of a process that is gone may report a broken pipe.
+    // Closing the stdin of an exited process may report a broken pipe.
     child.stdin?.on("error", () => {});
     this.#child = child;
     this.#asked = false;
@@ -129,14 +134,16 @@ export class NodeProcess implements NodeControl {
     this.#signal("SIGCONT");
   }
 
-  /** Not by the child's own kill(): after that any exit counts as by a signal. */
+  /**
+   * Sends a signal by PID. After `child.kill()`, any exit would be reported as caused by a signal.
+   */
   #signal(signal: Deno.Signal): void {
     const pid = this.#child?.pid;
     if (pid === undefined) return;
     try {
       Deno.kill(pid, signal);
     } catch {
-      // It has just ended by itself.
+      // The process has just exited.
     }
   }
 }

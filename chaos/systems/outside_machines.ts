@@ -1,5 +1,5 @@
-// Clocks and disks of programs that know nothing of the bench. Wall clocks are set by libfaketime, if that is installed: it
-// reaches what asks the C library for the time, so nothing in Go, and monotonic time stays true. Disks can be full.
+// Implements `Machines` for unmodified programs. Wall clocks are skewed with libfaketime, if it is
+// installed, which affects neither Go programs nor monotonic time. Full disks use `SmallDisks`.
 
 import { existsSync, writeFileSync } from "node:fs";
 import type {
@@ -15,7 +15,7 @@ import type { Cluster, SystemKind } from "./cluster.ts";
 import type { Place } from "./places.ts";
 import { canMount, SmallDisks } from "./small_disks.ts";
 
-/** Where Debian keeps it. */
+/** Paths of libfaketime on Debian. */
 const LIBRARIES = ["x86_64", "aarch64"].map((machine) =>
   `/usr/lib/${machine}-linux-gnu/faketime/libfaketimeMT.so.1`
 );
@@ -25,16 +25,16 @@ function controlFile(dataDir: string): string {
   return `${dataDir}.faketime`;
 }
 
-/** What libfaketime reads: an offset in seconds, and a speed. */
+/** Formats clock settings for libfaketime: an offset in seconds and a rate. */
 export function faketimeText({ wallOffsetMs = 0, clockRate = 1 }: MachineSettings): string {
   const sign = wallOffsetMs < 0 ? "-" : "+";
   return `${sign}${Math.abs(wallOffsetMs) / 1000} x${clockRate}\n`;
 }
 
-/** A header Date has no parts of a second: less than this is no error. */
+/** Smallest error inferred from a `Date` header, which has a resolution of one second. */
 const DATE_ERROR_MS_MIN = 2000;
 
-/** The clock of a program that answers HTTP. */
+/** Reads a program's wall clock from `wallMs` in its JSON response, or from its `Date` header. */
 async function clockAt(url: string): Promise<number> {
   const response = await fetch(url, { signal: AbortSignal.timeout(ASK_TIMEOUT_MS) });
   const text = await response.text();
@@ -43,13 +43,13 @@ async function clockAt(url: string): Promise<number> {
     const { wallMs } = JSON.parse(text);
     if (typeof wallMs === "number") return wallMs;
   } catch {
-    // The header has to do.
+    // Fall back to the header.
   }
   const told = Date.parse(response.headers.get("Date") ?? "");
   return Math.abs(told - nowMs) >= DATE_ERROR_MS_MIN ? told : nowMs;
 }
 
-/** A kind of system of which this machine can break what `suffers` names of clocks and disks. */
+/** Adds to `kind` those clock and disk faults in `suffers` that this machine can inject. */
 export function withMachines(kind: SystemKind, suffers: readonly Ability[]): SystemKind {
   const library = suffers.includes("clocks")
     ? LIBRARIES.find((path) => existsSync(path))
@@ -82,12 +82,13 @@ export function withMachines(kind: SystemKind, suffers: readonly Ability[]): Sys
         ...command,
         env: {
           ...command.env,
-          // The C library's own allocator: jemalloc asks for the time while libfaketime allocates, without an end.
+          // Preload libc's allocator: jemalloc reads the time while libfaketime allocates, which
+          // recurses.
           LD_PRELOAD: `${library}:libc.so.6`,
           FAKETIME_TIMESTAMP_FILE: control,
           FAKETIME_NO_CACHE: "1",
           FAKETIME_DONT_FAKE_MONOTONIC: "1",
-          // It makes every wait on a condition longer.
+          // This workaround would lengthen every wait on a condition variable.
           FAKETIME_FORCE_MONOTONIC_FIX: "0",
         },
       };
@@ -100,7 +101,7 @@ class OutsideMachines implements Machines {
   readonly #clock: (place: Place) => Promise<number>;
   readonly #disks: SmallDisks | undefined;
   readonly #settings = new Map<string, MachineSettings>();
-  /** How often a disk was looked at and had no room, by node. */
+  /** Number of checks that found the disk full, by node. */
   readonly #full = new Map<string, number>();
 
   constructor(
@@ -117,7 +118,7 @@ class OutsideMachines implements Machines {
     const node = this.#cluster.own(given);
     const settings = { ...this.#settings.get(node.name), ...change } as MachineSettings;
     this.#settings.set(node.name, settings);
-    // In place: the library keeps the file open by name, and the text is one short write.
+    // Overwrite in place: libfaketime rereads the file by name, and this is one short write.
     writeFileSync(controlFile(node.dataDir), faketimeText(settings));
     if ("quotaBytes" in change) {
       if (change.quotaBytes === undefined) this.#disks?.empty(node.dataDir);

@@ -1,4 +1,4 @@
-// A node as its system keeps it: where it lives, and its process.
+// Implements `SystemNode` from a node's addresses and paths (`Place`) and its process controller.
 
 import type { SystemNode } from "../types.ts";
 import type { NodeControl } from "./node_process.ts";

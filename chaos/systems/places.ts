@@ -1,63 +1,67 @@
-// Where the nodes of one run live: addresses, directories, and the addresses by which they and the clients reach each
-// other, through the links. Decides nothing about what a node is.
+// Network layout of a run: each node's addresses and directories, and the proxied links through
+// which nodes and clients reach it.
 
 import type { ProxiedLink } from "../links/messages.ts";
 import type { Link } from "../types.ts";
 import { freePorts } from "../../scripts/support/ports.ts";
 
-/** One node's places. */
+/** Addresses and paths of one node. */
 export interface Place {
   readonly name: string;
-  /** Where its HTTP API listens. */
+  /** Listen address of the HTTP API. */
   readonly http: string;
-  /** Where other nodes are told to reach it. */
+  /** Advertised peer address. */
   readonly peer: string;
-  /** Where it listens for other nodes; differs where a link stands before it that all of them share. */
+  /**
+   * Listen address for peers. Differs from `peer` if all peers connect through one shared proxy
+   * port.
+   */
   readonly peerListen: string;
-  /** Where clients reach its HTTP API. */
+  /** Address at which clients reach the HTTP API. */
   readonly clientHttp: string;
   readonly dataDir: string;
   readonly logFile: string;
 }
 
-/** The places of a run, and the links between them. */
+/** The nodes of a run and the links between them. */
 export interface Layout {
   readonly places: readonly Place[];
-  /** Empty without a proxy. */
+  /** Proxied links. Empty if there is no proxy. */
   readonly links: readonly ProxiedLink[];
-  /** Where `from` has to dial to reach `to`. */
+  /** Returns the address that `from` must dial to reach `to`. */
   dialAddress(from: string, to: string): string;
 }
 
-/** HOST:PORT in its parts. */
+/** Splits HOST:PORT. */
 export function split(address: string): { readonly host: string; readonly port: number } {
   const colon = address.lastIndexOf(":");
   return { host: address.slice(0, colon), port: Number(address.slice(colon + 1)) };
 }
 
-/** Stands for all clients as one end of a link. */
+/** Link endpoint that represents all clients. */
 export const CLIENT = "client";
 
-/** Every directed link between nodes, and from the clients to each. */
+/** Returns all directed links between nodes, plus a link from the clients to each node. */
 export function allLinks(names: readonly string[]): Link[] {
   return [CLIENT, ...names].flatMap((from) =>
     names.filter((to) => to !== from).map((to) => ({ from, to }))
   );
 }
 
-/** What kind of links a system has between its nodes. */
+/** Properties of a system's peer links. */
 export interface LinkShape {
-  /** They carry Pontoon's frames. */
+  /** True if the links carry Pontoon peer frames. */
   readonly framed?: boolean;
-  /** They lead to the nodes' HTTP API. */
+  /** True if peers connect to the HTTP port. */
   readonly peersByHttp?: boolean;
-  /** All of them reach a node by one address; by this its diallers are told apart. */
+  /** Set if all peers dial one address per node. The HTTP header identifies the dialler. */
   readonly dialler?: { readonly header: string; readonly valueOf: (peer: string) => string };
 }
 
 /**
- * Places on loopback, for a proxy in every link or for none. Every address that leads to a node, for clients and nodes
- * alike, is below every address that leads to a later one: nodes that order each other by address agree.
+ * Returns a layout on loopback, with either all links proxied or none. Ports are allocated in node
+ * order, so nodes that rank each other by address agree even though they dial different proxy
+ * ports.
  */
 export function loopbackLayout(
   names: readonly string[],
@@ -66,7 +70,7 @@ export function loopbackLayout(
 ): Layout {
   const wanted = shape.proxied ? allLinks(names) : [];
   const diallers = [CLIENT, ...names];
-  /** Ports of one node: three of its own, and one for each link that leads to it. */
+  /** Ports per node: three for the node itself, and one for each incoming link. */
   const each = 3 + (shape.proxied ? diallers.length : 0);
   const ports = freePorts(each * names.length);
   const address = (name: string, place: number) =>
@@ -102,7 +106,7 @@ export function loopbackLayout(
 const HTTP_PORT = 7001;
 const PEER_PORT = 8001;
 
-/** Places of which each has an address of its own. */
+/** Returns a layout in which each node has its own IP address. */
 export function networkLayout(
   names: readonly string[],
   dir: string,

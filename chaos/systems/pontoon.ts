@@ -1,4 +1,5 @@
-// Pontoon behind the bench: its command line and what /cluster says. Knows it from outside only.
+// Pontoon as a system under test. It is treated as a black box, through its command line and
+// `GET /cluster`.
 
 import { nodeScript } from "../../scripts/support/node_script.ts";
 import type { PartitionStatus } from "../types.ts";
@@ -10,13 +11,13 @@ import { clusterView } from "./pontoon_api.ts";
 import { PontoonMembership } from "./pontoon_members.ts";
 import { TRAITS } from "./traits.ts";
 
-/** How the nodes are set up. */
+/** Options for the Pontoon nodes. */
 export interface PontoonOptions {
-  /** Runs the nodes on machines that can be made to misbehave. */
+  /** If true, nodes run `chaos/faulty/node.ts`, which supports clock and disk faults. */
   readonly faulty: boolean;
-  /** The tree whose nodes are run; ends with a slash. Default: this repository. */
+  /** Checkout to run, with a trailing slash. Default: this repository. */
   readonly root?: string;
-  /** Further flags of every node. */
+  /** Additional flags for every node. */
   readonly flags?: readonly string[];
 }
 
@@ -25,7 +26,7 @@ const PERMISSIONS = ["--allow-read", "--allow-write", "--allow-net", "--allow-sy
 async function status({ http }: Place): Promise<readonly PartitionStatus[]> {
   const { members, partitions } = await clusterView(http);
   const nameOf = new Map(members.map(({ nodeId, name }) => [nodeId, name]));
-  // The meta group comes last: the first is what clients feel.
+  // Sort the meta group last, because the first entry must be a data partition.
   return partitions.toSorted((a, b) => (a.partition || Infinity) - (b.partition || Infinity))
     .map(({ partition, term, leaderNodeId }) => ({
       partition: String(partition),
@@ -47,7 +48,7 @@ function nodeArgs(
   return [
     ...["--name", name, "--data", dataDir, "--http", http, "--peer", peer, "--lifeline", "stdin"],
     ...["--advertise-http", clientHttp],
-    // The addresses of a network of the bench's own: nothing outside reaches them.
+    // Non-loopback addresses belong to the runner's private network, so `--insecure` is safe.
     ...(http.startsWith("127.") ? [] : ["--insecure"]),
     ...(overrides.length > 0 ? ["--dial-override", overrides.join(",")] : []),
     ...(joining
@@ -56,7 +57,7 @@ function nodeArgs(
   ];
 }
 
-/** Pontoon as a kind of system, `first` naming the first nodes. */
+/** Returns the `SystemKind` for Pontoon. `first` names the initial members. */
 export function pontoon(options: PontoonOptions, first: readonly string[]): SystemKind {
   const { root = ROOT, faulty, flags = [] } = options;
   const path = faulty ? "chaos/faulty/node.ts" : "src/main.ts";

@@ -1,9 +1,9 @@
-// What a Pontoon node says of its cluster, and how it is asked for changes.
+// Minimal client for Pontoon's cluster administration API.
 
 const ASK_TIMEOUT_MS = 2000;
 const CHANGE_TIMEOUT_MS = 10_000;
 
-/** What `GET /cluster` says, as far as the bench looks. */
+/** The fields of `GET /cluster` that the chaos runner uses. */
 export interface ClusterView {
   readonly epoch: number;
   readonly version: string;
@@ -23,7 +23,7 @@ export interface ClusterView {
   }[];
 }
 
-/** Rejects if the node does not answer. */
+/** Fetches `GET /cluster`. Rejects if the node does not respond. */
 export async function clusterView(http: string): Promise<ClusterView> {
   const response = await fetch(`http://${http}/cluster`, {
     signal: AbortSignal.timeout(ASK_TIMEOUT_MS),
@@ -31,7 +31,9 @@ export async function clusterView(http: string): Promise<ClusterView> {
   return await response.json();
 }
 
-/** Asks a node to change its cluster; whether it accepted. Rejects if it does not answer. */
+/**
+ * Posts an admin request and returns whether it was accepted. Rejects if the node does not respond.
+ */
 export async function askForChange(http: string, path: string, body: unknown): Promise<boolean> {
   const response = await fetch(`http://${http}${path}`, {
     method: "POST",

@@ -1,5 +1,5 @@
-// Pontoon driven through its doors for other clients: the nodes of the system "pontoon", and a process that speaks the
-// clients' API to that door of each.
+// The systems `pontoon-redis` and `pontoon-deno-kv`: ordinary Pontoon nodes, reached through a
+// gateway that translates the key API to their Redis or Deno KV frontend.
 
 import { freePorts } from "../../scripts/support/ports.ts";
 import type { SystemKind } from "./cluster.ts";
@@ -7,7 +7,7 @@ import { gatewayCommand, withGateways } from "./gateways.ts";
 import type { Layout } from "./places.ts";
 import { TRAITS } from "./traits.ts";
 
-/** `nodes` as they are without the door. */
+/** Puts a gateway for the named frontend in front of `nodes`, the plain Pontoon system. */
 export function throughDoor(
   name: "pontoon-redis" | "pontoon-deno-kv",
   nodes: SystemKind,

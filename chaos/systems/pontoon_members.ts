@@ -1,4 +1,4 @@
-// Members of a Pontoon cluster that come and go, and leaderships that move, by its HTTP API.
+// Implements `Membership` for Pontoon through its cluster administration API.
 
 import { unsyncedDirectory } from "../faulty/undo_journal.ts";
 import { pick } from "../random.ts";
@@ -7,7 +7,7 @@ import { until } from "../../scripts/support/wait.ts";
 import { answers, type Cluster, type ClusterNode } from "./cluster.ts";
 import { askForChange, type ClusterView, clusterView } from "./pontoon_api.ts";
 
-/** Copies that a partition has if there are nodes enough. */
+/** Replication factor, if the cluster has enough nodes. */
 const REPLICATION = 3;
 
 async function viewOrNothing(http: string): Promise<ClusterView | undefined> {
@@ -22,7 +22,7 @@ function isSettled({ partitions }: ClusterView, nodes: number): boolean {
   return partitions.every(({ partition, health, replicas }) => {
     const voters = replicas.filter(({ role }) => role === "voter").length;
     if (health !== "ok") return false;
-    // The meta group keeps learners on the nodes that don't vote in it.
+    // The meta group has learners on all nodes that are not its voters.
     if (partition === 0) return voters >= Math.min(REPLICATION, nodes);
     return voters === replicas.length && voters === Math.min(REPLICATION, nodes);
   });
@@ -142,14 +142,14 @@ export class PontoonMembership implements Membership {
     return told(`replica of partition ${partition} from ${body.from} to ${body.to}`, accepted);
   }
 
-  /** What a running member says. */
+  /** Returns the cluster view of any running member that is not in `except`. */
   async #anyView(except: readonly ClusterNode[]): Promise<ClusterView | undefined> {
     for (const node of this.#cluster.nodes) {
       if (node.down || !node.running || except.includes(node)) continue;
       try {
         return await clusterView(node.directHttp);
       } catch {
-        // It is ending or starting; another one knows too.
+        // The node is stopping or starting, so try the next one.
       }
     }
     return undefined;
@@ -161,7 +161,7 @@ export class PontoonMembership implements Membership {
       try {
         if (await askForChange(node.directHttp, path, body)) return true;
       } catch {
-        // Another node may be able to pass it on.
+        // Try the next node.
       }
     }
     return false;

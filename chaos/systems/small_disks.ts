@@ -1,5 +1,6 @@
-// Disks that can be full: a file system in memory under each data directory, whose size is cut down to what is in it.
-// Linux, as root. A mount carries the process id of its bench; what a bench that was killed has left goes with the next one.
+// Simulates full disks by mounting a tmpfs on each data directory and shrinking it to its used
+// size. Requires Linux and root. Mount names contain the runner's PID, so that a later runner can
+// remove the leftovers of a crashed one.
 
 import { execFileSync } from "node:child_process";
 import {
@@ -12,11 +13,11 @@ import {
   statfsSync,
 } from "node:fs";
 
-/** Takes memory only as it is filled. */
+/** Normal size of a disk. A tmpfs uses memory only for its contents. */
 const SIZE = "2g";
 const NAME = /^pontoon-chaos-(\d+) (\S+) tmpfs /;
 const PAGE_BYTES = 4096;
-/** A program that writes meanwhile may need more than was there when it was looked at. */
+/** Attempts at shrinking a disk. A concurrent write can make the remount fail. */
 const TRIES_MAX = 20;
 
 function mount(options: string, folder: string): void {
@@ -25,11 +26,11 @@ function mount(options: string, folder: string): void {
 }
 
 function unmount(folder: string): void {
-  // Lazily: a process that is about to end may still stand in it.
+  // Unmount lazily, because an exiting process may still be using the directory.
   execFileSync("umount", ["--lazy", folder]);
 }
 
-/** Tries it: root of a container often may not. */
+/** Returns whether a trial mount succeeds. Root in a container often lacks the permission. */
 export function canMount(): boolean {
   if (Deno.build.os !== "linux" || Deno.uid() !== 0) return false;
   const folder = Deno.makeTempDirSync();
@@ -58,7 +59,7 @@ export class SmallDisks {
     removeLeftovers();
   }
 
-  /** Once for each folder; it stays while its node is down. */
+  /** Mounts a tmpfs on `folder` unless it has one. The mount persists across node restarts. */
   mount(folder: string): void {
     if (this.#folders.has(folder)) return;
     mkdirSync(folder, { recursive: true });
@@ -73,7 +74,7 @@ export class SmallDisks {
         mount(`remount,size=${Math.max((blocks - bfree) * bsize, PAGE_BYTES)}`, folder);
         return;
       } catch {
-        // It holds more by now.
+        // The used size has grown since it was read.
       }
     }
     throw new Error(`Cannot fill the disk of ${folder}: it grows too fast`);
@@ -87,7 +88,7 @@ export class SmallDisks {
     return statfsSync(folder).bavail === 0;
   }
 
-  /** Leaves the files where they were. */
+  /** Unmounts all disks, preserving their files in the original directories. */
   close(): void {
     for (const folder of this.#folders) {
       cpSync(folder, `${folder}.files`, { recursive: true });

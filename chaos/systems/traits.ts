@@ -1,18 +1,21 @@
-// What clients can ask of each system, and what can be done to it: known before one is set up.
+// Static capabilities of each system: the features it offers and the faults it supports. They are
+// needed to plan runs before a system is created.
 
 import type { Ability, Feature } from "../types.ts";
 import type { Foreign } from "./foreign/foreign.ts";
 
 export interface Traits {
   readonly features: readonly Feature[];
-  /** What can be done to its nodes. */
+  /** Supported faults, excluding those that depend on the link mechanism. */
   readonly suffers: readonly Ability[];
-  /** Whether TCP links lead from node to node: what they suffer depends on what stands in them. */
+  /** True if nodes are connected by TCP links, whose faults depend on `--net`. */
   readonly isLinked: boolean;
 }
 
 const PROCESS = ["processes", "pauses"] as const;
-/** With one of its doors in front a cluster of Pontoon stays as it is. */
+/**
+ * Faults supported by every Pontoon system. Only plain `pontoon` also supports membership changes.
+ */
 const DOOR = [
   ...PROCESS,
   "graceful-stop",
@@ -53,7 +56,7 @@ export const TRAITS = {
     isLinked: false,
   },
   wrong: { features: ["kv", "conditions"], suffers: [...PROCESS, "clocks"], isLinked: true },
-  /** A program that is given by its command line: what it can do of this is told by its answers. */
+  /** Upper bound for a `cmd:` system. Its actual features are detected by probing. */
   program: {
     features: ["kv", "conditions", "txn", "idempotency", "ttl", "sums", "locks", "scan", "watch"],
     suffers: [...PROCESS, "clocks", "space"],
@@ -66,12 +69,12 @@ export const TRAITS = {
   },
 } as const satisfies Record<string, Traits>;
 
-/** Of a system that people run. */
+/** Returns the traits of an external system. */
 export function foreignTraits({ features, suffers }: Foreign): Traits {
   return { features, suffers: [...PROCESS, ...suffers], isLinked: true };
 }
 
-/** What can be done to a system's nodes and links, by what stands in these. */
+/** Returns the faults that a system supports with the given link mechanism. */
 export function abilitiesOf({ suffers, isLinked }: Traits, net: "proxy" | "netns"): Ability[] {
   if (!isLinked) return [...suffers];
   return net === "proxy"

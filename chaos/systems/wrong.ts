@@ -1,10 +1,10 @@
-// The systems that are wrong on purpose, behind the bench: see ../wrong/node.ts.
+// Definitions of the deliberately buggy systems, which are implemented in `chaos/wrong/node.ts`.
 
 import type { SystemKind } from "./cluster.ts";
 import { denoCommand, localPath } from "./deno_command.ts";
 import { TRAITS } from "./traits.ts";
 
-/** Systems that must be caught. */
+/** Systems in which the chaos runner must find a violation. */
 export const WRONG_SYSTEMS = ["wrong-lww", "wrong-stale", "wrong-unsynced"] as const;
 
 const NODE = localPath("../wrong/node.ts", import.meta.url);

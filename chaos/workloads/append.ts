@@ -1,6 +1,8 @@
-// Appends to lists, exactly once under retries. The store has no append: a call reads the list and puts it back
-// longer, if unchanged, and repeats that put under one idempotency key until it is decided. Were a repeated put
-// taken for a lost race, or done twice, the element would stand in the list twice; the model sees it.
+// The `append` workload, which tests exactly-once writes under retries.
+//
+// A call appends by read-modify-write: it reads the list, then sends a conditional put and retries
+// it under one idempotency key. If a retry were applied twice, or reported a conflict with its own
+// first attempt, the element would appear twice and the checker would detect it.
 
 import { appendKv } from "../../checker/mod.ts";
 import { draw } from "../random.ts";
@@ -8,11 +10,11 @@ import type { Random } from "../types.ts";
 import { kvRequest, placeOf, requestCall, undecided } from "./kv_calls.ts";
 import type { Call, Outcome, WorkloadDefinition, WorkloadRun, WorkloadSettings } from "./types.ts";
 
-/** Elements of a list before a new one is begun: values and states stay small. */
+/** Appends after which a new list is started, to keep values and model states small. */
 const ELEMENTS_MAX = 60;
-/** Requests under one idempotency key. */
+/** Maximum number of attempts under one idempotency key. */
 const ATTEMPTS_MAX = 5;
-/** Lost races in one call. */
+/** Maximum number of read-modify-write rounds in one call. */
 const ROUNDS_MAX = 6;
 
 function get(key: string, attemptsMax?: number): Call {
@@ -46,7 +48,7 @@ function append(key: string, element: string): Call {
           ATTEMPTS_MAX,
         );
         if (answer.kind !== "decided") return undecided(answer);
-        // Under one key 412 is as final as 200: this round did nothing.
+        // Under an idempotency key, 412 is as definite as 200: this round had no effect.
         if (answer.status !== 412) return { type: "ok", output: null, ...placeOf(answer) };
       }
       return { type: "fail", error: "lost every race" };

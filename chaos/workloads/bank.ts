@@ -1,6 +1,6 @@
-// Money moved between the accounts of a bank, which is a key group: a transfer writes two balances in one
-// transaction, on condition that neither is another one than was read. Besides what the model checks, no reader
-// may ever see money appear or vanish.
+// The `bank` workload, as in Jepsen. Each bank is a key group. A transfer updates two balances in
+// one transaction, on condition that neither has changed since it was read. In addition to the
+// model check, every read must see the same total.
 
 import type { TxnOutput, TxnStepResult } from "../../checker/mod.ts";
 import { draw, pick } from "../random.ts";
@@ -44,7 +44,7 @@ function readAll(group: string, persists: boolean): Call {
   return txnCall("read", { f: "txn", group, then }, persists);
 }
 
-/** If another transfer was faster, the answer has the two present balances. */
+/** Builds a transfer. If its condition fails, the response contains the two current balances. */
 function transfer(
   group: string,
   from: readonly [key: string, balance: Balance],
@@ -74,7 +74,7 @@ class BankRun implements WorkloadRun {
   readonly #banks: readonly string[];
   readonly #random: Random;
   readonly #persists: boolean;
-  /** Last seen, perhaps out of date. */
+  /** Last observed balances, which may be stale. */
   readonly #balances = new Map<string, Balance>();
 
   constructor({ keys, random, hasIdempotency }: WorkloadSettings) {
@@ -134,7 +134,7 @@ class BankRun implements WorkloadRun {
     for (const { kind, outcome, input, call } of calls) {
       if (kind !== "read" || outcome?.type !== "ok") continue;
       const { results = [] } = outcome.output as unknown as TxnOutput;
-      // A replayed transaction gives revisions only.
+      // A replayed response contains only revisions, no values.
       if (results.some(({ found, value }) => found === true && value === undefined)) continue;
       const total = results.reduce((sum, { value }) => sum + Number(value ?? 0), 0);
       if (total === ACCOUNTS * BALANCE) continue;

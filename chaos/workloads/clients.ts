@@ -1,5 +1,5 @@
-// The clients: each does one call after the other, at a rate, against nodes chosen by its habit. Real time and
-// randomness of a seed; knows no workload.
+// Rate-limited, closed-loop clients. Each client has one call in flight and picks nodes according
+// to its habit. Independent of the workload.
 
 import { pick } from "../random.ts";
 import type { Ask, Random, SystemNode } from "../types.ts";
@@ -8,35 +8,38 @@ import type { Recorder } from "./recorder.ts";
 import { Session } from "./session.ts";
 import type { Call, Outcome, WorkloadRun } from "./types.ts";
 
-/** `stick`: to one node each. `move`: another one each call. `follow`: the leader. `mixed`: a third of each. */
+/**
+ * Node selection policies. `stick`: one fixed node. `move`: a random node for each call. `follow`:
+ * the leader. `mixed`: a third of the clients use each.
+ */
 export const CLIENT_HABITS = ["mixed", "stick", "move", "follow"] as const;
 export type ClientHabit = typeof CLIENT_HABITS[number];
 
 export interface ClientOptions {
-  /** Those of the cluster, as they are now. */
+  /** Returns the current cluster members. */
   readonly nodes: () => readonly SystemNode[];
   readonly concurrency: number;
-  /** Calls a second over all clients. */
+  /** Calls per second, summed over all clients. */
   readonly rate: number;
   readonly habit: ClientHabit;
   readonly random: Random;
-  /** Told apart from every other run against the same system. */
+  /** Unique ID of the run, used as the prefix of idempotency keys. */
   readonly runId: string;
   readonly stopped: () => boolean;
-  /** The run is cut short: nothing is decided any more. */
+  /** Returns true if the run was aborted, so that setup calls and final reads must stop too. */
   readonly interrupted: () => boolean;
-  /** The leaders, as last seen. */
+  /** Returns the most recently observed leader. */
   readonly leader: () => SystemNode | undefined;
-  /** For systems that speak in messages. */
+  /** Returns the RPC function of a process. Only for Maelstrom systems. */
   readonly askAs?: (process: number) => Ask;
 }
 
 const SERVER_TIMEOUT_MS = 2000;
 const CLIENT_TIMEOUT_MS = 3000;
-/** After a call that came to nothing: a node that is down is not asked a thousand times a second. */
+/** Minimum pause after a failed call, to avoid busy-looping against a node that is down. */
 const AFTER_FAILURE_MS = 200;
 const DECIDE_PAUSE_MS = 100;
-/** How often a client that moves about looks at once whether the next node knows, too. */
+/** Probability that a moving client follows a successful call with a read on the next node. */
 const LOOK = 0.7;
 
 function habitOf({ habit }: ClientOptions, client: number): ClientHabit {
@@ -55,14 +58,14 @@ export class Clients {
     this.#recorder = recorder;
   }
 
-  /** All clients, until `stopped`; each waits for its last answer. */
+  /** Runs all clients until `stopped` returns true and their last calls have completed. */
   async drive(): Promise<void> {
     const { concurrency, rate, stopped } = this.#options;
     if (rate === 0) return await rest(Infinity, stopped);
     await Promise.all(Array.from({ length: concurrency }, (_, i) => this.#client(i)));
   }
 
-  /** One call after the other, each again until it is decided, or the run interrupted. Rejects after `timeoutMs`. */
+  /** Executes `calls` in order, retrying each until it succeeds. Rejects after `timeoutMs`. */
   async decide(calls: readonly Call[], what: string, timeoutMs: number): Promise<void> {
     const deadlineMs = performance.now() + timeoutMs;
     let process = this.#recorder.process();
@@ -105,7 +108,7 @@ export class Clients {
       let [call, at, calls] = [this.#run.next(client), nodes.indexOf(first), 0];
       let outcome: Outcome;
       for (;;) {
-        // A repeated request goes to the next node: the first may be the one that is broken.
+        // Send each retry to the next node, in case the previous node is faulty.
         const choose = (attempt: number) => nodes[(at + attempt) % nodes.length]!;
         outcome = await this.#do(process, client, call, choose, stopped);
         calls++;
@@ -125,7 +128,7 @@ export class Clients {
   #nodeFor(nodes: readonly SystemNode[], habit: ClientHabit, client: number): SystemNode {
     const { random, leader } = this.#options;
     if (habit === "stick") {
-      // Of mixed clients every third one sticks.
+      // With `mixed`, every third client sticks. Spread those over all nodes.
       const place = this.#options.habit === "mixed" ? Math.floor(client / 3) : client;
       return nodes[place % nodes.length]!;
     }

@@ -1,5 +1,6 @@
-// Counters that clients add to and read. An addition whose answer was lost may count or not, but never twice: every
-// number that a client sees lies between what was surely added before and what can have been added.
+// The `counter` workload: increments and reads. An indeterminate increment may count once or not at
+// all. Every observed value must therefore lie between the sum acknowledged before the call started
+// and the sum attempted before it completed.
 
 import { draw, pick } from "../random.ts";
 import type { Random } from "../types.ts";
@@ -48,9 +49,9 @@ class CounterRun implements WorkloadRun {
 }
 
 interface Input {
-  /** Absent in other workloads' calls. */
+  /** Name of the counter. Absent in calls that do not operate on a counter. */
   readonly counter?: string;
-  /** Of an addition. */
+  /** Amount of an increment. */
   readonly by?: number;
 }
 
@@ -58,19 +59,19 @@ function inputOf({ input }: RecordedCall): Input {
   return input as unknown as Input;
 }
 
-/** Adds; sent more than once, it goes under an idempotency key. */
+/** Builds an increment. If `attemptsMax` allows retries, it uses an idempotency key. */
 export function addition(counter: string, by: number, attemptsMax?: number): Call {
   return requestCall(
     "add",
     { f: "add", counter, by },
     postRequest(`/key/${encodeURIComponent(counter)}/increment`, { by }),
-    // Not every system tells the new sum.
+    // Not every system returns the new value.
     ({ body: { value } }) => value === undefined ? null : Number(value),
     attemptsMax,
   );
 }
 
-/** Reads the sum. */
+/** Builds a read of the counter. */
 export function reading(counter: string, attemptsMax?: number): Call {
   return requestCall(
     "read",
@@ -81,19 +82,22 @@ export function reading(counter: string, attemptsMax?: number): Call {
   );
 }
 
-/** A number that some call was told. */
+/** A counter value and the call that observed it. */
 interface Seen {
   readonly value: number;
   readonly call: number;
 }
 
-/** What was known of a counter when a call began. */
+/** Lower bounds on a counter's value, captured when a call started. */
 interface Beginning {
   readonly surely: number;
   readonly highest: Seen | undefined;
 }
 
-/** What is wrong with the numbers that calls made by {@linkcode addition} and {@linkcode reading} were told. */
+/**
+ * Checks the results of {@linkcode addition} and {@linkcode reading} calls on one counter: values
+ * must be within bounds, must not decrease, and must differ between increments.
+ */
 export function findMiscounts(calls: readonly RecordedCall[], counter: string): Flaw[] {
   const own = calls.filter((call) =>
     inputOf(call).counter === counter && call.outcome?.type !== "fail"

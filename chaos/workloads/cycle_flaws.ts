@@ -1,15 +1,16 @@
-// Recorded calls as events of the checker of transactions, and what it finds in the words of the bench.
+// Adapter for the transaction checker: converts recorded calls to its events, and its anomalies to
+// violations.
 
 import type { Json, TransactionEvent, TransactionVerdict } from "../../checker/mod.ts";
 import type { Flaw, RecordedCall } from "./types.ts";
 
-/** The steps of a call: as they were asked for, and as they were answered. */
+/** Extracts the micro-operations of a call, as requested and as completed. */
 export interface StepsOf {
   asked(call: RecordedCall): Json;
   answered(call: RecordedCall, output: Json): Json;
 }
 
-/** What `check` finds wrong with the calls. */
+/** Runs `check` on the calls and returns its anomalies. */
 export function cycleFlaws(
   calls: readonly RecordedCall[],
   check: (events: readonly TransactionEvent[]) => TransactionVerdict,
@@ -20,7 +21,7 @@ export function cycleFlaws(
   for (const recorded of calls) {
     const { process, call, outcome, return: returned } = recorded;
     places.set(call, recorded);
-    // Only the answer tells which branch was taken.
+    // For a successful call, only the response shows which branch ran.
     const asked = outcome?.type === "ok" ? {} : { value: steps.asked(recorded) };
     events.push({ process, type: "invoke", index: call, ...asked });
     if (outcome === undefined || returned === undefined) continue;

@@ -1,4 +1,4 @@
-// Reads server-sent events. Source: WHATWG HTML §9.2.
+// Parser for server-sent events (WHATWG HTML §9.2).
 
 export interface StreamEvent {
   readonly event: string;
@@ -12,7 +12,7 @@ interface Fields {
   id: string | undefined;
 }
 
-/** Takes text in any pieces, gives whole events. */
+/** Incremental parser that accepts arbitrary chunks and yields complete events. */
 export class EventParser {
   #text = "";
   #fields: Fields | undefined;
@@ -34,7 +34,7 @@ export class EventParser {
       return fields === undefined ? undefined : { ...fields, data: fields.data.join("\n") };
     }
     const match = /^([^:]+):? ?(.*)$/.exec(line);
-    // A line that begins with a colon is a comment.
+    // A line that starts with a colon is a comment.
     if (match === null) return undefined;
     this.#fields ??= { event: "message", data: [], id: undefined };
     if (match[1] === "event") this.#fields.event = match[2]!;
@@ -45,8 +45,8 @@ export class EventParser {
 }
 
 /**
- * The events of a body, until it ends or `signal` aborts. Rejects as the body does. Never waits for the connection's own
- * end: a stream that is given up may take its time to close.
+ * Yields the events of `body` until it ends or `signal` aborts, and propagates read errors. It does
+ * not wait for the cancelled stream to close, which can be slow.
  */
 export async function* eventsOf(
   body: ReadableStream<Uint8Array>,

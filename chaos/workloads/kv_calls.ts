@@ -1,4 +1,4 @@
-// Calls on /key/KEY in the words of the checker's model "kv".
+// Builds calls on `/key/KEY` and converts their responses for the checker's `kv` model.
 
 import type { Json, KvInput } from "../../checker/mod.ts";
 import { ContractError } from "../contract.ts";
@@ -14,13 +14,13 @@ const DECIDED: Readonly<Record<KvInput["f"], readonly number[]>> = {
 };
 
 export interface KvCallOptions {
-  /** For how it is counted. Default: the input's `f`. */
+  /** Operation kind, for statistics. Default: the input's `f`. */
   readonly kind?: string;
-  /** Seconds. */
+  /** TTL of the key, in seconds. */
   readonly ttlSeconds?: number;
-  /** Times that it is sent at most until it is decided; a write under an idempotency key. Default 1. */
+  /** Maximum number of attempts. Retried writes use an idempotency key. Default: 1. */
   readonly attemptsMax?: number;
-  /** What the status of a write says beyond its success counts. Default: true. */
+  /** If true, a write's status shows whether the key existed and is checked. Default: true. */
   readonly tellsNew?: boolean;
 }
 
@@ -43,9 +43,9 @@ export function kvRequest(input: KvInput, ttlSeconds?: number): Request {
 }
 
 /**
- * An answer in the model's words.
+ * Converts a response to the model's output.
  *
- * @throws ContractError if a read that found something does not say what
+ * @throws ContractError if a successful read has no value
  */
 function toldBy(f: KvInput["f"], { status, body }: Decided, tellsNew: boolean): Json {
   const output: Record<string, Json> = tellsNew || f === "get" ? { status } : {};
@@ -63,7 +63,7 @@ export function undecided(answer: Answer & { kind: "refused" | "unknown" }): Out
   return { type: answer.kind === "refused" ? "fail" : "info", error: answer.error };
 }
 
-/** Where the system says that it belongs. */
+/** Returns the applied index and partition of a response, if it has them. */
 export function placeOf(
   { applied, partition }: { readonly applied?: number; readonly partition?: string },
 ): { applied?: number; partition?: string } {
@@ -73,12 +73,12 @@ export function placeOf(
   };
 }
 
-/** A request that reads. */
+/** Builds a read-only GET request. */
 export function getRequest(path: string, decided: readonly number[] = [200]): Request {
   return { method: "GET", path, reads: true, decided };
 }
 
-/** A request that may change something. */
+/** Builds a POST request that may modify data. */
 export function postRequest(
   path: string,
   document: unknown,
@@ -88,7 +88,7 @@ export function postRequest(
   return { method: "POST", path, headers, body: JSON.stringify(document), reads: false, decided };
 }
 
-/** One request, sent until it is decided, at most `attemptsMax` times; `tell` says what its answer means. */
+/** Builds a call from one request, sent at most `attemptsMax` times. `tell` extracts the output. */
 export function requestCall(
   kind: string,
   input: Json,

@@ -1,8 +1,10 @@
-// Transactions that read lists and append to them, over the keys of a group, judged by the cycles of their dependencies:
-// near linear in time, so that long runs full of unknown outcomes are decided too.
+// The `list-append` workload, as in Elle: transactions read and append to the lists of one key
+// group. Cycle detection takes near-linear time, so long runs with many indeterminate outcomes
+// remain checkable.
 //
-// The store has no append. A call reads its keys in one transaction and writes the longer lists in a second one, on
-// condition that no key has changed; what it read holds at that moment, and the call is one transaction of its own.
+// The store has no append operation. A call reads its keys in one transaction and writes the longer
+// lists in a second, on condition that no key has changed. The call then takes effect atomically at
+// the second transaction.
 
 import type { Json, TxnOutput, TxnStepResult } from "../../checker/mod.ts";
 import { draw } from "../random.ts";
@@ -24,14 +26,14 @@ import type {
 const GROUP = "list";
 const KEYS = 4;
 const STEPS_MAX = 4;
-/** Appends to a group before a new one takes its place: the lists stay small. */
+/** Appends after which a group is replaced, to keep the lists short. */
 const APPENDS_MAX = 120;
-/** Requests under one idempotency key. */
+/** Maximum number of attempts under one idempotency key. */
 const ATTEMPTS_MAX = 4;
-/** Lost races in one call. */
+/** Maximum number of read-modify-write rounds in one call. */
 const ROUNDS_MAX = 6;
 
-/** The steps as they are answered if the keys hold these lists, which are changed by them. */
+/** Applies `steps` to `lists`, modifying them, and returns the steps with the reads filled in. */
 function answered(steps: readonly ListStep[], lists: ReadonlyMap<string, number[]>): ListStep[] {
   return steps.map(([f, key, element]): ListStep => {
     const list = lists.get(key)!;
@@ -49,7 +51,7 @@ function transact(
 ): Call {
   const keys = [...new Set(steps.map(([, key]) => key))];
   const changed = [...new Set(steps.flatMap(([f, key]) => f === "append" ? [key] : []))];
-  // Positions in different partitions are of no common order.
+  // Applied indexes of different partitions are not comparable.
   const places = isTagged(group) ? placeOf : () => ({});
   const look = { f: "txn", then: keys.map((key) => ({ kind: "get", key } as const)) } as const;
   return {
@@ -58,7 +60,7 @@ function transact(
     async perform(session): Promise<Outcome> {
       for (let round = 0; round < ROUNDS_MAX; round++) {
         const before = await session.persist(txnRequest(look), session.id, readsMax);
-        // Nothing was written yet.
+        // The call has written nothing, so it definitely failed.
         if (before.kind !== "decided") return { type: "fail", error: before.error };
         const found = txnOutput(look, before).results as readonly TxnStepResult[];
         const lists = new Map(

@@ -1,4 +1,4 @@
-// Judges transactions over lists by the checker's search for cycles, in the words of the bench.
+// Checks list-append histories for dependency cycles with the transaction checker.
 
 import {
   type AnyModel,
@@ -9,14 +9,17 @@ import {
 import { cycleFlaws } from "./cycle_flaws.ts";
 import type { Flaw, RecordedCall } from "./types.ts";
 
-/** `null`: to be read. */
+/** A micro-operation. The value of a read is null until the read completes. */
 export type ListStep = readonly [
   f: "append" | "r",
   key: string,
   value: number | readonly number[] | null,
 ];
 
-/** Allows every answer: what is wrong shows in the cycles. Orders in time are held to all the same. */
+/**
+ * Returns a model that accepts every response, since cycle detection finds the anomalies. The
+ * checker still uses it to verify applied indexes against real-time order.
+ */
 export function listTransactions(): AnyModel {
   return {
     name: "list-append",
@@ -33,7 +36,7 @@ export function listTransactions(): AnyModel {
   };
 }
 
-/** What no store of that consistency shows. */
+/** Returns the anomalies that `consistency` forbids. */
 export function cyclesIn(
   calls: readonly RecordedCall[],
   consistency: ConsistencyModel = "strict-serializable",

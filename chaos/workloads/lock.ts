@@ -1,6 +1,8 @@
-// Locks and counters, as applications build on them. A holder writes under its token, on condition that it still stands
-// in front, after a pause that is often longer than its lock lives: to the cluster that is a stopped process. No write
-// under an old token may be accepted, no two clients may hold a lock at a time, and every increment counts once.
+// The `lock` workload: locks with fencing tokens, and counters. A holder makes guarded writes after
+// pauses that often exceed the lock's TTL, which simulates a stalled process.
+//
+// The workload checks that no write with a stale token is accepted, that no two clients hold a lock
+// at once, and that each increment counts exactly once.
 
 import type { Json } from "../../checker/mod.ts";
 import { draw, pick } from "../random.ts";
@@ -22,16 +24,16 @@ import type {
 } from "./types.ts";
 
 const TTL_MS = [600, 1000, 2000] as const;
-/** How long a client waits in line. */
+/** Possible times that a client waits for a held lock. */
 const WAIT_MS = [0, 0, 400] as const;
-/** What two monotonic clocks may differ by within a time to live. */
+/** Allowed divergence of two monotonic clocks within one TTL. */
 const SLACK_MS = 30;
 const ATTEMPTS_MAX = 6;
 const LAST_ATTEMPTS_MAX = 50;
 
 /**
- * A guarded write that was accepted: its place in the log (0: not told), the token it was written under, and when it was
- * sent and answered, in milliseconds since the start of the run.
+ * An accepted guarded write: its applied index (0 if not reported), its fencing token, and its
+ * request and response times in milliseconds since the start of the run.
  */
 type Write = readonly [applied: number, token: number, sentMs?: number, answeredMs?: number];
 
@@ -39,7 +41,10 @@ interface Held {
   readonly lock: string;
   readonly token: number;
   readonly writes: readonly Write[];
-  /** When the client could take itself for the holder; milliseconds since the start of the run. */
+  /**
+   * Period in which the client could assume that it held the lock, in ms since the start of the
+   * run.
+   */
   readonly fromMs: number;
   readonly untilMs: number;
 }
@@ -141,13 +146,15 @@ function counterOf(lock: string): string {
   return `{lock/${lock}}count`;
 }
 
-/** Of the lock's partition, where the token can be compared in the same transaction. */
+/**
+ * Builds a guarded write to a key in the lock's partition, so that the guard is checked atomically.
+ */
 function write(lock: string, token: number, guard: Json): Request {
   const put = { op: "put", key: `{lock/${lock}}guarded`, value: String(token) };
   return postRequest("/txn", { if: [guard], then: [put] });
 }
 
-/** Of a call that succeeded. */
+/** Returns the output of a successful `hold` call. */
 function heldBy({ outcome }: RecordedCall): Held {
   return (outcome as { output: unknown }).output as Held;
 }
@@ -156,7 +163,10 @@ function lockOf({ input }: RecordedCall): string {
   return (input as { lock: string }).lock;
 }
 
-/** A write is after another by its place in the log, or where that is not told, if it was sent after the other's answer. */
+/**
+ * Finds writes that follow a write with a newer token. Writes are ordered by applied index if all
+ * have one, and otherwise by real time.
+ */
 function findOldTokens(held: readonly RecordedCall[], lock: string): Flaw[] {
   const own = held.filter((call) => lockOf(call) === lock);
   const isTold = own.every((call) => heldBy(call).writes.every(([applied]) => applied > 0));
@@ -185,14 +195,17 @@ function findOldTokens(held: readonly RecordedCall[], lock: string): Flaw[] {
   return flaws;
 }
 
-/** Leases go by the leaders' monotonic clocks: where a clock ran fast, a client can't tell how long it held. */
+/**
+ * Finds overlapping holders. Skipped after clock drift, since leases use the leader's monotonic
+ * clock.
+ */
 function findTwoHolders(
   held: readonly RecordedCall[],
   lock: string,
   { faults }: Evidence,
 ): Flaw[] {
   if (faults.some(({ kind }) => kind === "clock-drift")) return [];
-  // A client that was answered too late holds nothing.
+  // Ignore clients whose lock may have expired before the response arrived.
   const claims = held
     .filter((call) => lockOf(call) === lock && heldBy(call).fromMs < heldBy(call).untilMs)
     .sort((a, b) => heldBy(a).fromMs - heldBy(b).fromMs);

@@ -1,4 +1,4 @@
-// The workloads by name.
+// Registry of the workloads.
 
 import type { Feature } from "../types.ts";
 import { MAELSTROM_WORKLOADS } from "../maelstrom/workloads/mod.ts";
@@ -16,7 +16,7 @@ import { txnWorkload } from "./txn.ts";
 import type { WorkloadDefinition } from "./types.ts";
 import { watchWorkload } from "./watch.ts";
 
-/** Those of systems that speak HTTP. */
+/** Workloads for HTTP systems. */
 export const WORKLOADS: readonly WorkloadDefinition[] = [
   register,
   casRegister,
@@ -34,7 +34,7 @@ export const WORKLOADS: readonly WorkloadDefinition[] = [
   watchWorkload,
 ];
 
-/** By what a program offers: those that show most, each needing another kind of answer. */
+/** Returns the workloads that `offers` supports, with those most likely to find bugs first. */
 export function revealing(offers: readonly Feature[]): readonly string[] {
   return [
     ...[register, txnWorkload, casRegister, bankWorkload, listAppendWorkload, setWorkload],

@@ -1,5 +1,6 @@
-// Workloads under promises weaker than linearizability. A request is then a transaction of its own, judged by the cycles
-// that the promised model forbids. `eventual` promises no order: only that nodes come to agree once nothing is broken.
+// Checks workloads against consistency models weaker than linearizability (`--consistency`). Each
+// call is treated as a transaction and checked for the cycles that the model forbids. `eventual`
+// requires only that all nodes converge after the faults are healed.
 
 import { type ConsistencyModel, consistencyNamed, type Json } from "../../checker/mod.ts";
 import { cyclesIn } from "./list_judge.ts";
@@ -17,10 +18,10 @@ import type {
 } from "./types.ts";
 
 const EVENTUAL = "eventual";
-/** Of single keys: what sessions see fits one order. */
+/** The model that equals sequential consistency when every transaction has one operation. */
 const SEQUENTIAL = "strong-session-serializable";
 
-/** What finds the cycles of a workload. */
+/** Cycle checkers, by workload name. */
 const JUDGES: Readonly<
   Record<string, (calls: readonly RecordedCall[], model: ConsistencyModel) => Flaw[]>
 > = { register: registerCycles, txn: registerCycles, "list-append": cyclesIn };
@@ -29,7 +30,7 @@ function modelOf(promise: string): ConsistencyModel | undefined {
   return promise === "sequential" ? SEQUENTIAL : consistencyNamed(promise);
 }
 
-/** Why a workload can't be held to a promise; undefined if it can. */
+/** Returns why `workload` cannot be checked against the model `promise`, or undefined if it can. */
 export function promiseObstacle(workload: string, promise: string): string | undefined {
   if (promise === EVENTUAL) {
     return workload === "register" ? undefined : `${EVENTUAL} is judged by the workload register`;
@@ -42,7 +43,7 @@ export function promiseObstacle(workload: string, promise: string): string | und
     : `${promise} is judged by the workloads ${Object.keys(JUDGES).join(", ")}`;
 }
 
-/** The workload, judged by what the system promises. */
+/** Returns a variant of `workload` that is checked against the model `promise`. */
 export function underPromise(workload: WorkloadDefinition, promise: string): WorkloadDefinition {
   return {
     ...workload,
@@ -59,7 +60,7 @@ export function underPromise(workload: WorkloadDefinition, promise: string): Wor
   };
 }
 
-/** What the clients do stays; a model that knows of one order only does not judge it. */
+/** Keeps the calls of `run`, but replaces its linearizability model with `conclude`. */
 function withoutModel(
   run: WorkloadRun,
   conclude: (evidence: Evidence) => Conclusion,
@@ -87,12 +88,12 @@ function valueIn(outcome: Outcome): Json {
   return outcome.type === "ok" ? (outcome.output as { value?: Json }).value ?? null : null;
 }
 
-/** Reads every key on every node at the end, again and again until they agree. */
+/** Checks eventual consistency by repeating the final reads on every node until all nodes agree. */
 class ConvergingRun implements WorkloadRun {
   readonly before: WorkloadRun["before"];
   readonly #run: WorkloadRun;
   readonly #nodes: WorkloadSettings["nodes"];
-  /** The last final reads, by key and node. */
+  /** Latest final read results, by key and node index. */
   readonly #last = new Map<string, Map<number, Json>>();
 
   constructor(run: WorkloadRun, { nodes }: WorkloadSettings) {

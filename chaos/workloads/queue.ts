@@ -1,5 +1,6 @@
-// Queues of jobs, in lists and in streams that consumers share: clients push jobs and take them. A job is given to one client
-// at most; if none has got it, the answer that gave it was lost. What was surely pushed never goes missing.
+// The `queue` workload: clients push and take jobs, using Redis lists and streams with consumer
+// groups. A job is delivered at most once, and an acknowledged push is never lost. A job that was
+// taken but not delivered must be explained by an indeterminate take.
 
 import { pick } from "../random.ts";
 import type { Random } from "../types.ts";
@@ -15,7 +16,7 @@ import type {
   WorkloadSettings,
 } from "./types.ts";
 
-/** A few jobs that wait are longer than what a store keeps in one piece. */
+/** Padding that makes a few waiting jobs exceed the size of an inline collection. */
 const PADDING = "x".repeat(500);
 const PUSHES = 0.55;
 const LAST_ATTEMPTS_MAX = 50;
@@ -38,7 +39,7 @@ function pushing(queue: string, job: string): Call {
   return requestCall("push", { f: "push", queue, job }, request, () => null);
 }
 
-/** Answers the job, or null. */
+/** Builds a take. Its output is the job, or null if the queue is empty. */
 function taking(queue: string): Call {
   const request = postRequest(pathOf(queue, "take"), {});
   return requestCall("take", { f: "take", queue }, request, ({ body: { job } }) => {
@@ -46,7 +47,7 @@ function taking(queue: string): Call {
   });
 }
 
-/** Answers the jobs that wait, and those that were taken. */
+/** Builds a final read. Its output lists the waiting and the taken jobs. */
 function looking(queue: string): Call {
   return requestCall(
     "look",
@@ -97,7 +98,7 @@ class QueueRun implements WorkloadRun {
   }
 }
 
-/** What is wrong with the jobs of a queue, by its last look. */
+/** Checks one queue for duplicated and lost jobs, using its final read. */
 export function findMisgiven(calls: readonly RecordedCall[], queue: string): Flaw[] {
   const own = calls.filter((call) => inputOf(call).queue === queue);
   const last = own.findLast(({ kind, outcome }) => kind === "look" && outcome?.type === "ok");

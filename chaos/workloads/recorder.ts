@@ -1,10 +1,11 @@
-// Records what every client saw: calls in memory for judges and charts, events as NDJSON in the order in which this
-// one recorder saw them. A call of unknown outcome ends its process.
+// Records the history of a run: calls in memory, for checkers and charts, and events as NDJSON in
+// the order of observation. As in Jepsen, a client must switch to a new process after an
+// indeterminate call.
 
 import type { Fault } from "../types.ts";
 import type { Call, Outcome, RecordedCall } from "./types.ts";
 
-/** Where lines of text go. */
+/** Receives the lines of the history file. */
 export type LineSink = (line: string) => void;
 
 export class Recorder {
@@ -21,7 +22,7 @@ export class Recorder {
     this.#write = write;
   }
 
-  /** A process that has not called anything yet. */
+  /** Allocates a new process ID. */
   process(): number {
     return this.#nextProcess++;
   }
@@ -65,7 +66,7 @@ export class Recorder {
     });
   }
 
-  /** Faults are in the history as events of the process "nemesis", as Jepsen has them. */
+  /** Records a fault as an event of the process "nemesis", as Jepsen does. */
   fault(fault: Fault, phase: "start" | "heal"): void {
     this.#event({
       process: "nemesis",

@@ -1,5 +1,5 @@
-// Judges transactions that read and write single values by the checker's search for cycles, in near linear time. What a
-// transaction read is told by its answer and by the conditions that held.
+// Checks read-write register histories for dependency cycles, in near-linear time. A transaction's
+// reads are inferred from its results and from the outcome of its conditions.
 
 import {
   checkTransactions,
@@ -22,16 +22,22 @@ interface KeyOutput {
   readonly status?: number;
 }
 
-/** A single request is a transaction of one step. */
+/** Returns the transaction of a call. A single-key request becomes a one-step transaction. */
 function stepsOf(input: Json): Pick<GroupTxn, "if" | "then" | "else"> {
   const { f, key, value } = input as unknown as { f: string; key: string; value: Json };
   if (f === "txn") return input as unknown as GroupTxn;
   return { then: [f === "put" ? { kind: "put", key, value } : { kind: f, key } as TxnStep] };
 }
 
-/** What all calls together know: without it an answer may fit several versions. */
+/**
+ * Index of all observed versions, used to identify the version that a response or condition refers
+ * to.
+ */
 class Versions {
-  /** Keys that may have been deleted: their absence can be that of the beginning, or of any deletion. */
+  /**
+   * Keys that may have been deleted. Their absence may be the initial state or any of the
+   * deletions.
+   */
   readonly deleted = new Set<string>();
   readonly read = new Set<Json>();
   readonly #values = new Map<string, Json>();
@@ -55,7 +61,7 @@ class Versions {
   }
 }
 
-/** The steps that an answer tells, with the version's revision where it does. */
+/** Yields the reads and writes that a response shows, each with its revision if that is known. */
 function* answeredBy(
   input: Json,
   output: Json,
@@ -79,14 +85,14 @@ function* answeredBy(
     else if (step.kind === "delete") {
       if (result?.deleted) yield ["w", step.key, null, revision];
     } else if (step.kind === "get") {
-      // A repeated answer has no values.
+      // A replayed response has no values.
       if (result?.found === false) yield ["r", step.key, null, undefined];
       else if (result?.value !== undefined) yield ["r", step.key, result.value, result.revision];
     }
   }
 }
 
-/** What a condition says that was found to hold, or alone not to. */
+/** Returns the value that a condition with the result `holds` implies (null if absent), if any. */
 function compared(compare: TxnCompare, holds: boolean, versions: Versions): Json | undefined {
   if (compare.target === "exists") return compare.exists !== holds ? null : undefined;
   if (!holds || compare.operator !== "=") return undefined;
@@ -108,7 +114,10 @@ function answered(call: RecordedCall, output: Json, versions: Versions): readonl
   return told(call, steps, versions);
 }
 
-/** Of a transaction that was not answered: the branch from which something was read, else the first. */
+/**
+ * Returns the writes of a transaction without a response. It assumes the `then` branch, unless only
+ * writes of the `else` branch were read.
+ */
 function asked(call: RecordedCall, versions: Versions): readonly RegisterStep[] {
   const { then = [], else: otherwise = [] } = stepsOf(call.input);
   const wasRead = (step: TxnStep) => step.kind === "put" && versions.read.has(step.value);
@@ -123,7 +132,10 @@ function asked(call: RecordedCall, versions: Versions): readonly RegisterStep[] 
   return told(call, writes, versions);
 }
 
-/** Each deletion writes a value of its own, which no read shows; absence is told only where there can be just one. */
+/**
+ * Encodes each deletion as a write of a unique value. Keeps a read of an absent key only if the key
+ * was never deleted, since it is ambiguous otherwise.
+ */
 function told(
   { call }: RecordedCall,
   steps: readonly RegisterStep[],
@@ -136,7 +148,10 @@ function told(
   });
 }
 
-/** What no store of that consistency shows. Every key begins absent, and no value is written twice. */
+/**
+ * Returns the anomalies that `consistency` forbids. Keys must start absent, and values must be
+ * unique.
+ */
 export function registerCycles(
   calls: readonly RecordedCall[],
   consistency: ConsistencyModel = "strict-serializable",

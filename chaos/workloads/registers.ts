@@ -1,4 +1,5 @@
-// Single keys, one request an operation: plain registers, compare-and-set by revision, and all of the key API.
+// The single-key workloads: `register` (reads and writes), `cas-register` (adds compare-and-set by
+// revision) and `kv` (adds deletes and all conditions). Each operation is one request.
 
 import { kv, type KvInput } from "../../checker/mod.ts";
 import { draw } from "../random.ts";
@@ -6,7 +7,9 @@ import type { Random } from "../types.ts";
 import { kvCall } from "./kv_calls.ts";
 import type { Call, Outcome, WorkloadDefinition, WorkloadRun, WorkloadSettings } from "./types.ts";
 
-/** What a workload may ask of one key, given its last revision seen and a fresh value. */
+/**
+ * Picks an operation from a random number, a key, a fresh value and the key's last seen revision.
+ */
 type Choose = (
   dice: number,
   key: string,
@@ -14,11 +17,14 @@ type Choose = (
   revision: number | undefined,
 ) => KvInput;
 
-/** Of every other key more calls only read: what a fault left half written is then seen before the next write hides it. */
+/**
+ * Extra probability of a read on odd keys, so that a partial write is seen before it is
+ * overwritten.
+ */
 const QUIET = 0.5;
-/** How often a read is not followed by another one: only writes make anything that could be missed. */
+/** Probability of skipping the follow-up read after a read. Follow-ups matter most after writes. */
 const ENOUGH = 0.6;
-/** Final reads of each key at each node. */
+/** Number of final reads per key and node. */
 const LAST_ROUNDS = 2;
 
 class KeyRun implements WorkloadRun {

@@ -1,13 +1,13 @@
-// Keys, groups or logs that clients use side by side. One that was used enough makes room for a new one, so that each has
-// a history short enough to be judged.
+// Key rotation: a fixed-size pool of active keys, groups or logs. An entry is replaced after a set
+// number of uses, which keeps each sub-history short enough to check.
 
 import { draw } from "../random.ts";
 import type { Random } from "../types.ts";
 
-/** One of them, while it lasts. */
+/** An active entry of the pool. */
 export interface Place {
   readonly number: number;
-  /** Counted by its users. */
+  /** Number of uses. The caller increments it. */
   uses: number;
 }
 
@@ -27,17 +27,17 @@ export class Rotation {
     return { number: this.#begun++, uses: 0 };
   }
 
-  /** How many there have been: their numbers are below this. */
+  /** Number of entries created so far. All entry numbers are below it. */
   get begun(): number {
     return this.#begun;
   }
 
-  /** Those in use. */
+  /** The active entries. */
   get places(): readonly Place[] {
     return this.#places;
   }
 
-  /** Any of those in use. */
+  /** Returns a random active entry, replacing it first if it is used up. */
   next(): Place {
     const at = draw(this.#random, this.#places.length);
     if (this.#places[at]!.uses >= this.#usesMax) this.#places[at] = this.#begin();

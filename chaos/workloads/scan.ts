@@ -1,6 +1,8 @@
-// Scans in pages while keys come and go. A page is one call; what it says is taken apart into one read of every key that
-// it covers, present or not, which the model then places like any other read. So a key that is there throughout must
-// appear exactly once in a whole scan, and every page must be true at one moment for each key (RULES 21).
+// The `scan` workload: paginated scans, concurrent with puts and deletes.
+//
+// Each page is one call. For checking, it is expanded into a read of every key in its range,
+// present or absent, and each read is linearized separately. A key that exists throughout a scan
+// must therefore appear exactly once (invariant: scan-consistency).
 
 import { type Json, kv, type KvInput, type Operation } from "../../checker/mod.ts";
 import { operationsOf } from "../operations.ts";
@@ -19,13 +21,13 @@ import type {
 } from "./types.ts";
 
 const PREFIX = "scan-";
-/** Pages are small, so that a scan takes several and keys change in between. */
+/** Page size. It is small, so that keys change between the pages of a scan. */
 const PAGE = 4;
 
 interface ScanInput {
   readonly f: "scan";
   readonly reverse: boolean;
-  /** The keys before it, in the order of the scan, came in earlier pages. */
+  /** Last key of the previous pages, or null for the first page. */
   readonly behind: string | null;
   readonly cursor: string | null;
 }
@@ -37,7 +39,7 @@ interface ScanOutput {
     readonly revision: number;
   }[];
   readonly cursor: string | null;
-  /** The page's index of each partition. */
+  /** Applied index of each partition at which the page was read. */
   readonly positions: Readonly<Record<string, number>>;
 }
 
@@ -59,7 +61,7 @@ function page(input: ScanInput): Call {
   });
 }
 
-/** Where a client is in its scan. */
+/** Position of a scan in progress. */
 interface Progress {
   readonly reverse: boolean;
   behind: string | null;
@@ -71,12 +73,12 @@ class ScanRun implements WorkloadRun {
   readonly #keys: readonly string[];
   readonly #random: Random;
   readonly #scans = new Map<Call, Progress>();
-  /** Scans that wait for a client to go on with them. */
+  /** Unfinished scans, which any client may continue. */
   readonly #open: Progress[] = [];
   #lastValue = 0;
 
   constructor({ keys, random }: WorkloadSettings) {
-    // Numbers of unequal length: their order as bytes is not that of the numbers.
+    // The numbers are not padded, so byte order differs from numeric order.
     this.#keys = Array.from({ length: 4 * keys }, (_, i) => `${PREFIX}${i}`);
     this.#random = random;
   }
@@ -105,7 +107,7 @@ class ScanRun implements WorkloadRun {
       progress.cursor = cursor;
       progress.behind = keys.at(-1)?.key ?? progress.behind;
     }
-    // A page that failed is asked for again with the same cursor.
+    // A failed page is retried with the same cursor.
     this.#open.push(progress);
   }
 
@@ -119,7 +121,7 @@ class ScanRun implements WorkloadRun {
     return [...plain, ...calls.flatMap((call) => this.#reads(call, partitions))];
   }
 
-  /** One read of each key that the page covers. */
+  /** Expands a page into one read for each key in its range. */
   #reads(call: RecordedCall, partitions: ReadonlyMap<string, string>): Operation[] {
     if (call.kind !== "page" || call.outcome?.type !== "ok") return [];
     const input = call.input as unknown as ScanInput;
@@ -155,7 +157,7 @@ class ScanRun implements WorkloadRun {
   }
 }
 
-/** A key's partition never changes; every decided answer about one key names it. */
+/** Maps keys to their partitions, using the responses to single-key calls. Keys never move. */
 function partitionsOf(calls: readonly RecordedCall[]): Map<string, string> {
   const partitions = new Map<string, string>();
   for (const { input, outcome } of calls) {
@@ -175,7 +177,7 @@ function isCovered(key: string, { reverse, behind }: ScanInput, output: ScanOutp
   return output.cursor === null || (last !== undefined && isBehind(key, last, reverse));
 }
 
-/** What is wrong with a page by itself. */
+/** Checks one page's prefix, order and size. Returns a description of the violation, if any. */
 export function pageFlaw(input: ScanInput, output: ScanOutput): string | undefined {
   const { reverse, behind } = input;
   let last = behind;

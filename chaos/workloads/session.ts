@@ -1,26 +1,29 @@
-// Sends the requests of one call and says what their answers prove. 503, 429 and 421 did not happen; 504, 500 on a
-// write and any network error are unknown, and stay so unless a later attempt under the same idempotency key is
-// decided (RULES 14). Source: src/http/API.md, Problems.
+// Sends the HTTP requests of one call and classifies their outcome (see "Problems" in
+// `src/http/API.md`).
+//
+// 421, 429, 503 and a failure to connect mean not applied. For a write, any other 5xx status or
+// network error means unknown. The call stays unknown unless a retry with the same idempotency key
+// gets a definite response (invariant: outcome-per-call).
 
 import type { Json } from "../../checker/mod.ts";
 import { ContractError } from "../contract.ts";
 import type { Ask, SystemNode } from "../types.ts";
 import { sleep } from "../wait.ts";
 
-/** One HTTP request, node not yet chosen. */
+/** An HTTP request that can be sent to any node. */
 export interface Request {
   readonly method: "GET" | "PUT" | "POST" | "DELETE";
-  /** With query. */
+  /** Path, including the query string. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string;
-  /** It changes nothing: without an answer it simply did not say anything. */
+  /** True if the request is read-only, so that a missing response counts as a definite failure. */
   readonly reads: boolean;
-  /** Statuses that decide it. */
+  /** Statuses that are definite results. */
   readonly decided: readonly number[];
 }
 
-/** What one request, or several under one idempotency key, came to. */
+/** Outcome of one request, or of several attempts under one idempotency key. */
 export type Answer = Decided | {
   readonly kind: "refused" | "unknown";
   readonly error: string;
@@ -35,8 +38,8 @@ export interface Decided {
 }
 
 /**
- * A connection for each request. On a pooled one that turns out to be reset, Deno's fetch sends the request again by
- * itself, writes too: a put was seen to take effect twice.
+ * Client without connection pooling. When a pooled connection is reset, Deno's `fetch` silently
+ * resends the request, which can apply a write twice.
  */
 const CLIENT = Deno.createHttpClient({ poolMaxIdlePerHost: 0 });
 
@@ -45,21 +48,21 @@ const PAUSE_MS = 40;
 const PAUSE_MS_MAX = 640;
 
 export interface SessionOptions {
-  /** For systems that speak in messages. */
+  /** RPC function. Only for Maelstrom systems. */
   readonly ask?: Ask;
-  /** Which node the n-th request goes to. */
+  /** Returns the node for an attempt, counted from 0. */
   readonly pick: (attempt: number) => SystemNode;
-  /** What the system is told to take at most. */
+  /** Deadline sent to the server in `Pontoon-Timeout-Ms`. */
   readonly serverTimeoutMs: number;
-  /** After it the client gives up. */
+  /** Time after which the client aborts a request. */
   readonly clientTimeoutMs: number;
-  /** Unique for the call. */
+  /** Unique ID of the call. */
   readonly id: string;
-  /** No further attempt once it holds. */
+  /** Returns true when no further attempts may be made. */
   readonly stopped: () => boolean;
 }
 
-/** The requests of one call. */
+/** Sends and counts the requests of one call. */
 export class Session {
   readonly #options: SessionOptions;
   #attempts = 0;
@@ -68,7 +71,7 @@ export class Session {
     this.#options = options;
   }
 
-  /** Unique for the call; fit for an idempotency key. */
+  /** Unique ID of the call, usable as an idempotency key. */
   get id(): string {
     return this.#options.id;
   }
@@ -77,7 +80,7 @@ export class Session {
     return this.#attempts;
   }
 
-  /** Sends one message and waits for its answer, if one comes. */
+  /** Sends one Maelstrom message and waits for its response or a timeout. */
   async message(
     body: Readonly<Record<string, Json>>,
     timeoutMs: number,
@@ -86,12 +89,12 @@ export class Session {
   > {
     const { pick, ask } = this.#options;
     this.#attempts++;
-    // What a client is told of a log or a set is told by the node that it speaks to.
+    // Use the call's first node throughout, because results are attributed to that node.
     const { name } = pick(0);
     return { node: name, answer: await ask!(name, body, timeoutMs) };
   }
 
-  /** Sends it once. */
+  /** Sends a request once. */
   async attempt(request: Request): Promise<Answer> {
     const { pick, serverTimeoutMs, clientTimeoutMs } = this.#options;
     const node = pick(this.#attempts++);
@@ -108,13 +111,14 @@ export class Session {
       });
       body = fieldsIn(await response.text());
     } catch (cause) {
-      // Where nothing listens nothing has happened: each unknown outcome less makes the verdict sharper.
+      // A request that was never sent definitely failed. Fewer unknown outcomes make the check
+      // stronger.
       const { wasSent, error } = networkError(cause);
       return { kind: wasSent ? undecided : "refused", error };
     }
     const { status } = response;
     if (body === undefined) {
-      // A write is decided by its status. What tells something may have been cut short.
+      // The status alone decides a PUT or DELETE, but reads and POSTs need their body.
       if (response.ok && (request.reads || request.method === "POST")) {
         return { kind: undecided, error: `${status} with half a body` };
       }
@@ -141,15 +145,16 @@ export class Session {
     );
   }
 
-  /** Sends it once as it is, or until it is decided under the call's own key. */
+  /** Sends a request once, or with retries under the call's ID if `attemptsMax` exceeds 1. */
   send(request: Request, attemptsMax = 1): Promise<Answer> {
     return attemptsMax === 1 ? this.attempt(request) : this.persist(request, this.id, attemptsMax);
   }
 
   /**
-   * Sends it until it is decided, at most `attemptsMax` times, a write under the idempotency key `key`.
+   * Retries a request with exponential backoff until it gets a definite response, for at most
+   * `attemptsMax` attempts. Writes carry the idempotency key `key`.
    *
-   * @returns unknown if any attempt was and none was decided
+   * @returns unknown if any attempt was unknown and none was decided
    */
   async persist(request: Request, key: string, attemptsMax: number): Promise<Answer> {
     const keyed = request.reads
@@ -166,7 +171,7 @@ export class Session {
   }
 }
 
-/** The fields of a JSON object, none of any other JSON; undefined for what is no JSON. */
+/** Parses a JSON body. Returns `{}` for a scalar and undefined for invalid JSON. */
 function fieldsIn(text: string): Record<string, Json> | undefined {
   try {
     const json: unknown = JSON.parse(text);
@@ -176,13 +181,13 @@ function fieldsIn(text: string): Record<string, Json> | undefined {
   }
 }
 
-/** Without a connection nothing was sent. What can't be told counts as sent. */
+/** Classifies a network error. Only a failure to connect proves that nothing was sent. */
 function networkError(cause: unknown): { readonly wasSent: boolean; readonly error: string } {
   const text = innermostOf(cause);
   return { wasSent: !text.includes("client error (Connect)"), error: briefly(cause, text) };
 }
 
-/** The outer errors say that a fetch failed, and no more. */
+/** Returns the message of the root cause, because the outer errors are generic. */
 function innermostOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   return error.cause instanceof Error ? innermostOf(error.cause) : error.message;

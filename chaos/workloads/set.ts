@@ -1,7 +1,9 @@
-// Sets kept as keys of one group: an element is a key. Adding and removing are plain requests whose status says
-// whether the set changed; reading the set is a transaction over all possible elements. An element is added once and
-// removed once at most, and a set that has had all of them makes room for a new one: so a history with many unknown
-// outcomes stays one that can be judged.
+// The `set` workload. Each element is a key in the set's key group. Adds and removes are single-key
+// requests whose status shows whether the set changed, and a read is a transaction over all
+// possible elements.
+//
+// Each element is added and removed at most once, and exhausted sets are replaced. This keeps
+// histories with many indeterminate outcomes checkable.
 
 import { type AnyModel, set } from "../../checker/mod.ts";
 import { draw } from "../random.ts";
@@ -10,11 +12,11 @@ import { txnRequest } from "./txn_calls.ts";
 import type { Random } from "../types.ts";
 import type { Call, WorkloadDefinition, WorkloadRun, WorkloadSettings } from "./types.ts";
 
-/** A read names every element, and a transaction may have 128 operations. */
+/** Elements per set. A read names all of them, and a transaction is limited to 128 operations. */
 const ELEMENTS = 16;
 const LOOKS_MAX = 24;
 
-/** The checker's model of one set, for several side by side: inputs are {f, set, value}. */
+/** Returns the checker's set model, partitioned by set name. Inputs are `{f, set, value}`. */
 function setsByName(): AnyModel {
   const one: AnyModel = set();
   return {
@@ -24,7 +26,7 @@ function setsByName(): AnyModel {
   };
 }
 
-/** The request on an element's key, and the status by which its answer says yes. */
+/** For each operation, the request on the element's key and the status that means true. */
 const REQUESTS = { add: ["put", 201], remove: ["delete", 200], contains: ["get", 200] } as const;
 
 function onElement(f: keyof typeof REQUESTS, set: string, value: number): Call {
@@ -52,12 +54,12 @@ function read(set: string, attemptsMax?: number): Call {
   }, attemptsMax);
 }
 
-/** One set, while it lasts. */
+/** State of an active set. */
 interface Life {
   readonly name: string;
   added: number;
   readonly removable: number[];
-  /** Calls that look only, before it makes room. */
+  /** Read-only calls remaining before the set may be replaced. */
   looksLeft: number;
 }
 

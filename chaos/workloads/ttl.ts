@@ -1,6 +1,9 @@
-// Keys that expire. The model sees that what has expired never comes back; here it is held that nothing expires
-// early, whatever the clock of one node does, and that nothing stays longer than promised (src/GUARANTEES.md): 200 ms
-// while a leader is in place, and under faults not once the store has taken writes again.
+// The `ttl` workload. The model checks that an expired key never reappears. This file adds the
+// timing guarantees of `src/GUARANTEES.md`:
+//
+// - A key never expires early, even if one node's wall clock is wrong.
+// - With a stable leader, a key expires at most 200 ms late. Under faults, it must be gone once the
+//   store accepts writes again.
 
 import { kv, type KvInput, type KvOutput } from "../../checker/mod.ts";
 import { SEEN_WITHIN_MS } from "../observe.ts";
@@ -18,21 +21,21 @@ import type {
   WorkloadSettings,
 } from "./types.ts";
 
-/** Of a system that says nothing else; late on a machine that is busy. */
+/** Default TTLs and lateness: the guaranteed 200 ms, plus 400 ms for a busy machine. */
 const LEASES: Leases = { ttlMs: [300, 500, 900, 1500, 2500], lateMs: 200 + 400 };
-/** What two monotonic clocks and the rounding of times may differ by. */
+/** Tolerance for early expiry, covering monotonic clock divergence and rounding. */
 const EARLY_SLACK_MS = 30;
-/** Time for the system to settle after a fault. */
+/** Time allowed for the system to recover after a fault. */
 const SETTLE_MS = 4000;
-/** Oldest vote that may still elect a leader: longer elections end in a new term. */
+/** Maximum age of a vote that can still elect a leader. A longer election starts a new term. */
 const VOTE_AGE_MS = 1500;
-/** A key is read until this long after it may be late: long enough to see one that comes late by seconds. */
+/** Time for which a key is still read after its deadline, to catch expiry that is seconds late. */
 const AFTERLIFE_MS = 4400;
 
 interface Lease {
   readonly key: string;
   readonly ttlMs: number;
-  /** When it was last looked for. */
+  /** Time after which the key is no longer read. */
   untilMs: number;
 }
 
@@ -41,7 +44,7 @@ class TtlRun implements WorkloadRun {
   readonly #random: Random;
   readonly #now: () => number;
   readonly #times: Leases;
-  /** Keys in the watch of the readers. */
+  /** Keys that are currently being read. */
   readonly #leases: Lease[] = [];
   readonly #leasesMax: number;
   #lastValue = 0;
@@ -72,7 +75,7 @@ class TtlRun implements WorkloadRun {
     }
     const { key } = lease;
     if (dice > 0.97) {
-      // A client that finds it gone may take it, as with a lock; from then on it is that client's key.
+      // Try to take the key, as if it were an expired lock. It is no longer tracked after this.
       this.#leases.splice(this.#leases.indexOf(lease), 1);
       return kvCall({ f: "put", key, value: ++this.#lastValue, ifNoneMatch: "*" }, {
         kind: "take",
@@ -92,12 +95,13 @@ class TtlRun implements WorkloadRun {
     const latestWriteMs = latestWrites(evidence.calls);
     for (const calls of byKey(evidence.calls).values()) {
       const lease = calls.find(({ kind }) => kind === "lease");
-      // A lease of unknown outcome may have begun at any time after its call.
+      // An indeterminate put may have taken effect at any later time, so its deadline is unknown.
       if (lease?.outcome?.type !== "ok") continue;
       const ttlMs = (lease.input as unknown as KvInput).ttl as number;
       for (const other of calls) {
         if (other.call < lease.return! || other.outcome?.type !== "ok") continue;
-        // Once a client has taken the key, only a read that shows the lease's own value speaks of the lease.
+        // After another take, only a read of the original value says anything about the original
+        // TTL.
         const isTaken = calls.some((one) =>
           one.kind === "take" && one !== other && one.call < other.return!
         );
@@ -110,7 +114,7 @@ class TtlRun implements WorkloadRun {
   }
 }
 
-/** Whether a read returned what this lease wrote: each write has a value of its own. */
+/** Returns whether a read returned the value that `lease` wrote. Values are unique. */
 function saw({ outcome }: RecordedCall, lease: RecordedCall): boolean {
   const { status, value } = (outcome as Outcome & { type: "ok" }).output as unknown as KvOutput;
   return status === 200 && value === (lease.input as unknown as KvInput).value;
@@ -120,7 +124,10 @@ function byKey(calls: readonly RecordedCall[]): Map<string, RecordedCall[]> {
   return Map.groupBy(calls, ({ input }) => String((input as unknown as KvInput).key));
 }
 
-/** When the youngest write was called that had been acknowledged before a call began; -Infinity if none was. */
+/**
+ * Returns a function that gives, for a call, the latest start time among the writes acknowledged
+ * before it started, or -Infinity.
+ */
 function latestWrites(calls: readonly RecordedCall[]): (before: RecordedCall) => number {
   const writes = calls.filter(({ kind, outcome }) =>
     kind !== "read" && outcome?.type === "ok" && (outcome.output as { status: number }).status < 300
@@ -139,11 +146,13 @@ function latestWrites(calls: readonly RecordedCall[]): (before: RecordedCall) =>
 }
 
 /**
- * Whether clocks may have cut a life short that began at `atMs` and was over at `doneMs`. Partition time follows the
- * leader's monotonic clock, and steps at an election to the lowest wall clock of a quorum (RULES 18): one wall clock that
- * jumps can't shorten a life, but of several a quorum may be made, and what a slow leader lost is caught up in a step.
- * The first election under honest clocks puts an end to it, in each partition for itself; which of them holds a key
- * is not known here.
+ * Returns whether clock faults may legitimately have shortened a TTL between `atMs` and `doneMs`.
+ *
+ * Partition time follows the leader's monotonic clock and, at an election, steps to the lowest wall
+ * clock of a quorum (invariant: partition-time). One wrong wall clock cannot shorten a TTL, but
+ * several can form a quorum, and time lost by a drifting leader is recovered in one step. A fault
+ * stops mattering after the next election with correct clocks. That must hold for every partition,
+ * because the key's partition is not known here.
  */
 function isClouded(
   atMs: number,
@@ -167,9 +176,9 @@ function isClouded(
 }
 
 /**
- * What a life that began at `atMs` and was over at `doneMs` may have lost at an election in between. The election
- * before may have gone by votes that were long under way, so that partition time was behind until the next one. That
- * takes a slow link or a stopped process, at that election.
+ * Returns how far partition time may have stepped forward at an election between `atMs` and
+ * `doneMs`. If a fault delayed the votes of the previous election, partition time lagged by up to
+ * `VOTE_AGE_MS` until this one.
  */
 function stepMs(
   atMs: number,
@@ -202,7 +211,7 @@ function judge(
   const { status } = (other.outcome as Outcome & { type: "ok" }).output as unknown as KvOutput;
   const key = (lease.input as unknown as KvInput).key;
   if (other.kind === "take" ? status === 201 : status === 404) {
-    // It began no earlier than its call, and the answer was given no later than it arrived.
+    // The key's age is at most the time from the put's request to this response.
     const agedMs = other.doneMs! - lease.atMs;
     const earliestMs = ttlMs - EARLY_SLACK_MS - stepMs(lease.atMs, other.doneMs!, evidence);
     return agedMs < earliestMs && !isClouded(lease.atMs, other.doneMs!, evidence)
@@ -220,9 +229,9 @@ function judge(
   if (before.every(({ untilMs }) => untilMs + SETTLE_MS < lease.atMs)) {
     return `${late}, with nothing broken`;
   }
-  // A write takes place in the store's own time, and its acknowledgement says that this has come so far.
+  // An acknowledged write proves that the store's clock has advanced to about that write's start.
   const writtenMs = latestWriteMs - endMs;
-  // After a change of leaders the store's time may be behind.
+  // The store's clock may lag by `VOTE_AGE_MS` after a leader change.
   return writtenMs > VOTE_AGE_MS + lateMs && !before.some(({ kind }) => kind.startsWith("clock-"))
     ? `${late}, though a write sent ${
       writtenMs.toFixed(0)

@@ -1,6 +1,6 @@
-// Random transactions over a few keys of a group: comparisons of every kind, both branches, later steps seeing
-// earlier ones; mixed with single requests on the same keys. The cycles of their dependencies decide. The model, which
-// knows conditions in full, is held to the answers as well, for as long as it needs no more than a few seconds.
+// The `txn` workload: random conditional transactions over a small key group, mixed with single-key
+// requests. Cycle detection determines the verdict. The linearizability checker, whose model
+// evaluates conditions exactly, also runs for up to 5 s.
 
 import type { Json, KvInput, TxnCompare, TxnStep } from "../../checker/mod.ts";
 import { draw, pick } from "../random.ts";
@@ -20,7 +20,7 @@ import type {
 } from "./types.ts";
 
 const KEYS = 4;
-/** Calls to a group before a new one takes its place: the model can judge most of them. */
+/** Calls after which a group is replaced, so that the linearizability check usually finishes. */
 const CALLS_MAX = 60;
 
 function readAll(group: string, persists: boolean): Call {
@@ -42,7 +42,9 @@ class TxnRun implements WorkloadRun {
   readonly #persists: boolean;
   readonly #revisions = new Map<string, number>();
   readonly #values = new Map<string, number>();
-  /** All have as many digits: the store compares bytes, the model numbers. */
+  /**
+   * Values have a fixed number of digits, because the store compares bytes and the model numbers.
+   */
   #lastValue = 1_000_000;
 
   constructor({ keys, random, hasIdempotency }: WorkloadSettings) {
@@ -93,7 +95,7 @@ class TxnRun implements WorkloadRun {
       group,
       if: Array.from({ length: draw(this.#random, 3) }, () => this.#compare(group)),
       then: this.#steps(group, 3),
-      // Over several partitions it only reads.
+      // The `else` branch of a cross-partition transaction is read-only.
       else: isTagged(group)
         ? otherwise
         : otherwise.map(() => ({ kind: "get", key: this.#key(group) })),

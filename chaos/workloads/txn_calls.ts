@@ -1,5 +1,5 @@
-// Calls on /txn in the words of the checker's model "kv-txn". `group` names the key group, which is what the
-// history is split by.
+// Builds calls on `/txn` and converts their responses for the checker's `kv-txn` model. The history
+// is partitioned by key group.
 
 import {
   type AnyNondeterministicModel,
@@ -15,10 +15,13 @@ import { postRequest, requestCall } from "./kv_calls.ts";
 import type { Decided, Request } from "./session.ts";
 import type { Call, Outcome } from "./types.ts";
 
-/** One call may be tried so often under one idempotency key. */
+/** Maximum number of attempts under one idempotency key. */
 const ATTEMPTS_MAX = 4;
 
-/** Whether the keys of a group have a `{tag}`. Those of every other one have none: partitions have some each. */
+/**
+ * Returns whether a group's keys share a `{tag}`. Odd-numbered groups have none and span
+ * partitions.
+ */
 export function isTagged(group: string): boolean {
   return Number(/\d+$/.exec(group)?.[0] ?? 0) % 2 === 0;
 }
@@ -27,7 +30,9 @@ export function keyIn(group: string, name: string): string {
   return isTagged(group) ? `{${group}}${name}` : `${group}${name}`;
 }
 
-/** What an answer tells of a group. Revisions and positions in several partitions are of no common order. */
+/**
+ * Strips revisions and applied indexes for untagged groups; they do not compare across partitions.
+ */
 function toldOf(group: string, outcome: Outcome): Outcome {
   if (outcome.type !== "ok" || isTagged(group)) return outcome;
   const { results, ...output } = outcome.output as unknown as TxnOutput;
@@ -40,7 +45,7 @@ function toldOf(group: string, outcome: Outcome): Outcome {
   };
 }
 
-/** Key groups are independent of each other. */
+/** Returns the `kv-txn` model, checked independently per key group. */
 export function kvTxnByGroup(): AnyNondeterministicModel {
   return { ...kvTxn(), partition: (operation) => operation.input.group };
 }
@@ -81,7 +86,7 @@ function resultOf(result: Readonly<Record<string, Json>>): TxnStepResult {
   switch (result.op) {
     case "get": {
       const revision = result.revision as number;
-      // A replay gives the revision without the record.
+      // A replayed response has the revision but not the record.
       const record = result.record as Readonly<Record<string, Json>> | null | undefined;
       return {
         found: revision !== 0,
@@ -106,14 +111,14 @@ export function txnOutput(input: TxnInput, answer: Decided): TxnOutput {
   const results = (body.results as readonly Readonly<Record<string, Json>>[]).map(resultOf);
   return {
     succeeded,
-    // Of a branch that only reads the revision says nothing about a key; and not every store has one for a branch that
-    // changed nothing.
+    // Omit the revision of a read-only branch, since it identifies no write. Some stores also omit
+    // it if nothing changed.
     ...(readsOnly || body.revision === undefined ? {} : { revision: body.revision as number }),
     results,
   };
 }
 
-/** `persists`: repeat it under an idempotency key until it is decided. */
+/** Builds a transaction call. If `persists`, it is retried under an idempotency key. */
 export function txnCall(kind: string, input: GroupTxn, persists: boolean): Call {
   return ofGroup(
     input.group,
@@ -127,7 +132,7 @@ export function txnCall(kind: string, input: GroupTxn, persists: boolean): Call 
   );
 }
 
-/** A call on keys of a group. */
+/** Wraps a call on the keys of `group`, normalizing its outcome with `toldOf`. */
 export function ofGroup(group: string, call: Call): Call {
   return { ...call, perform: async (session) => toldOf(group, await call.perform(session)) };
 }

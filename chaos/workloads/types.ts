@@ -1,5 +1,5 @@
-// What a workload is made of: calls, what their answers prove, and a run that makes calls and judges what came of
-// them. Interfaces only.
+// Interfaces of a workload: calls, their outcomes, and the `WorkloadRun` that generates and checks
+// them.
 
 import type { AnyModel, AnyNondeterministicModel, Json, Operation } from "../../checker/mod.ts";
 import type { Fault, Figure, Leases, Random, SystemNode, Workload } from "../types.ts";
@@ -7,134 +7,148 @@ import type { MaelstromOptions } from "../maelstrom/options.ts";
 import type { Election } from "../observe.ts";
 import type { Session } from "./session.ts";
 
-/** What the answer to a call proves. `fail`: it did not happen. `info`: its fate is unknown. */
+/** Outcome of a call, as in Jepsen. `ok`: it took effect. `fail`: it did not. `info`: unknown. */
 export type Outcome =
   | {
     readonly type: "ok";
     readonly output: Json;
-    /** `Pontoon-Applied`: the place that the system gives it in an order of its own. */
+    /**
+     * Applied index from the `Pontoon-Applied` header: the call's position in the system's own
+     * order.
+     */
     readonly applied?: number;
     readonly partition?: string;
   }
   | { readonly type: "fail" | "info"; readonly error: string };
 
-/** One operation of one client, however many requests it takes. */
+/** One logical operation of a client, which may take several requests. */
 export interface Call {
-  /** Place of the one node that it is for. Default: any. */
+  /** Index of the node that must receive the call. Default: any node. */
   readonly at?: number;
-  /** Place of the node that a final read asks first. Default: 0. */
+  /** Index of the node that a final read tries first. Default: 0. */
   readonly first?: number;
-  /** What kind of operation it is, for gates and charts. */
+  /** Operation kind, for coverage checks and charts. */
   readonly kind: string;
-  /** In the words of the workload's model. */
+  /** Input of the operation, in the format of the workload's model. */
   readonly input: Json;
   perform(session: Session): Promise<Outcome>;
 }
 
-/** A call as the recorder saw it. Times are milliseconds since the start of the run. */
+/** A call in the history. Times are in milliseconds since the start of the run. */
 export interface RecordedCall {
   readonly process: number;
   readonly client: number;
-  /** The node that the first request went to. */
+  /** Node that received the first request. */
   readonly node: string;
   readonly kind: string;
   readonly input: Json;
-  /** Place in the record's order. */
+  /** Position of the invocation in the history. It also identifies the call. */
   readonly call: number;
   readonly atMs: number;
-  /** Place in the record's order and time of the last answer; absent while it is under way. */
+  /** Position of the completion in the history. Absent while the call is in flight. */
   return?: number;
   doneMs?: number;
   outcome?: Outcome;
-  /** Requests that it took. */
+  /** Number of requests sent. */
   attempts: number;
 }
 
 export interface WorkloadSettings {
   readonly keys: number;
-  /** Those of the cluster, as they are now. */
+  /** Returns the current cluster members. */
   readonly nodes: () => readonly SystemNode[];
   readonly random: Random;
-  /** True if decided answers carry `Pontoon-Applied`. */
+  /** True if definite responses carry `Pontoon-Applied`. */
   readonly promisesApplied: boolean;
-  /** True if a write can be repeated under an idempotency key. */
+  /** True if writes can be retried under an idempotency key. */
   readonly hasIdempotency: boolean;
-  /** Whether the answer to a write says if the key is new. Default: true. */
+  /** True if a write's status shows whether the key is new. Default: true. */
   readonly tellsNew?: boolean;
   readonly leases?: Leases | undefined;
-  /** Of runs whose nodes speak Maelstrom's protocol. */
+  /** Options for Maelstrom systems. */
   readonly maelstrom?: MaelstromOptions;
-  /** Milliseconds since the start of the run. */
+  /** Returns the milliseconds since the start of the run. */
   now(): number;
 }
 
-/** What a judge besides the model may look at. */
+/** The recorded data of a run, as input for a workload's own checks. */
 export interface Evidence {
   readonly calls: readonly RecordedCall[];
-  /** Times are milliseconds since the start of the run. */
+  /** Injected faults, with times in milliseconds since the start of the run. */
   readonly faults: readonly Fault[];
-  /** Of every partition. */
+  /** Elections in all partitions. */
   readonly elections: readonly Election[];
-  /** The final reads had all the time that they may need: what they lack is lost, not late. Default: false. */
+  /**
+   * True if the final reads completed, so that missing data is lost rather than late. Default:
+   * false.
+   */
   readonly isComplete?: boolean;
 }
 
-/** Something that a workload saw and that no correct system does, in a sentence. */
+/** A violation found by a workload's own checks. */
 export interface Flaw {
   readonly message: string;
-  /** Places (`call`) of the calls that show it. */
+  /** `RecordedCall.call` positions of the calls involved. */
   readonly calls: readonly number[];
 }
 
-/** What a workload without a model makes of what it saw. */
+/** Result of a workload that has no linearizability model. */
 export interface Conclusion {
   readonly flaws: readonly Flaw[];
-  /** What is shown if there is no flaw, in words that follow "held:". */
+  /** Property that was established if there is no violation. It completes the verdict sentence. */
   readonly holds: string;
-  /** Why nothing is shown. */
+  /** Reason why the check was inconclusive, if it was. */
   readonly undecided?: string;
   readonly figures: readonly Figure[];
 }
 
-/** A workload under way. */
+/** State of a workload during one run: its call generator and its checks. */
 export interface WorkloadRun {
-  /** What decides about the operations; absent if `conclude` does. */
+  /** Model for the linearizability checker. Absent if `conclude` determines the verdict. */
   readonly model?: AnyModel | AnyNondeterministicModel;
   /**
-   * Given where `flaws` decide by themselves: how long the model may take beside them, and what is shown if it gives up,
-   * in words that follow "held:".
+   * Set if `flaws` alone is sufficient for a verdict. Gives the linearizability checker's timeout,
+   * and the property that is reported if it times out.
    */
   readonly decidedBeside?: { readonly timeoutMs: number; readonly holds: string };
-  /** Done one after the other before the clients start, until each is decided. */
+  /** Setup calls, executed in order before the clients start. Each is retried until it succeeds. */
   readonly before?: readonly Call[];
-  /** What a client does next. */
+  /** Returns the next call for a client. */
   next(client: number): Call;
-  /** Told of every outcome. */
+  /** Called with the outcome of every call. */
   saw?(call: Call, outcome: Outcome): void;
-  /** What shows whether other nodes know of this call, too; asked at once after it has succeeded, of the next node. */
+  /**
+   * Returns a read to send to the next node right after `call` succeeds, to expose stale replicas.
+   */
   look?(call: Call): Call | undefined;
-  /** Final reads, done after the last heal, until each is decided. */
+  /** Returns the final reads, which run after the last heal. Each is retried until it succeeds. */
   after(): readonly Call[];
-  /** Whether the final reads have come to what they should be; they are repeated for a while until then. */
+  /**
+   * Returns whether the final reads have converged. They are repeated, for a limited time, until
+   * then.
+   */
   settled?(): boolean;
-  /** Something that goes on beside the clients; resolves soon after `stopped` holds. */
+  /**
+   * Background task that runs alongside the clients. Must resolve soon after `stopped` returns
+   * true.
+   */
   beside?(stopped: () => boolean): Promise<void>;
-  /** Called once after the final reads: what was going on beside the clients comes to its end. */
+  /** Completes the background task's work. Called once, after the final reads. */
   finish?(): Promise<void>;
-  /** Further files of the report, by name. */
+  /** Returns additional report files, by name. */
   files?(): Readonly<Record<string, string>>;
-  /** What goes to the checker. Default: every call that did not fail. */
+  /** Returns the operations for the checker. Default: all calls that did not fail. */
   operations?(calls: readonly RecordedCall[]): Operation[];
-  /** What the model can't see. */
+  /** Returns violations that the model cannot detect. */
   flaws?(evidence: Evidence): readonly Flaw[];
-  /** Of a workload without a model. */
+  /** Checks the run, for a workload without a model. */
   conclude?(evidence: Evidence): Conclusion;
 }
 
 export interface WorkloadDefinition extends Workload {
-  /** Kinds of calls; of each enough must succeed for a run to count. */
+  /** Operation kinds. Each needs enough successes for the run to pass its coverage checks. */
   readonly kinds: readonly string[];
-  /** Partitions that it wants, where the system has such a thing. Default: 1. */
+  /** Number of partitions to create, if the system is partitioned. Default: 1. */
   readonly partitions?: number;
   start(settings: WorkloadSettings): WorkloadRun;
 }

@@ -1,6 +1,6 @@
-// Writes under the eyes of watchers, who resume wherever they were on whatever node. The checker's judge of watch
-// streams holds what they were told against the decided writes: in order, nothing twice, nothing missing, nothing
-// invented (RULES 22).
+// The `watch` workload: clients write while watchers repeatedly disconnect and resume on random
+// nodes. The watch checker compares each stream with the writes: events must be in order, with none
+// duplicated, missing or invented (invariant: replicated-watch-history).
 
 import {
   checkWatch,
@@ -34,7 +34,7 @@ class WatchRun implements WorkloadRun {
   readonly #random: Random;
   readonly #watchers: readonly Watcher[];
   readonly #lines: string[] = [];
-  /** The last revision of each partition that a client knows of. */
+  /** Highest revision that any client has observed, by partition. */
   readonly #revisions = new Map<string, number>();
   #lastValue = 0;
 
@@ -104,7 +104,9 @@ class WatchRun implements WorkloadRun {
   }
 }
 
-/** The writes of one partition; those of unknown outcome and place may belong to any. */
+/**
+ * Returns the writes that may belong to `partition`, including those whose partition is unknown.
+ */
 function writesOf(calls: readonly RecordedCall[], partition: string): WatchedWrite[] {
   const partitions = new Map<string, string>();
   for (const { input, outcome } of calls) {

@@ -1,5 +1,5 @@
-// One watcher: follows a prefix from node to node, breaks off now and then and resumes where it was, and keeps what each
-// connection was told, partition by partition.
+// Watch client for the `watch` workload. It watches a prefix, periodically reconnects to a random
+// node with `Last-Event-ID`, and records the events per connection and partition.
 
 import type { Json, WatchedEvent, WatchPosition } from "../../checker/mod.ts";
 import { pick } from "../random.ts";
@@ -7,11 +7,13 @@ import type { Random, SystemNode } from "../types.ts";
 import { rest } from "../wait.ts";
 import { eventsOf, type StreamEvent } from "./event_stream.ts";
 
-/** What a watcher was told about one partition, up to a mark of progress or the end of a connection. */
+/**
+ * The events of one partition on one connection, up to a progress event or the connection's end.
+ */
 export interface PartitionSession {
-  /** Number of the connection. */
+  /** Sequence number of the connection. */
   readonly connection: number;
-  /** Where a watch without a cursor began. */
+  /** Start position of a watch that had no cursor. */
   after?: WatchPosition;
   readonly events: WatchedEvent[];
   through?: number;
@@ -21,7 +23,7 @@ export interface WatcherOptions {
   readonly prefix: string;
   readonly nodes: () => readonly SystemNode[];
   readonly random: Random;
-  /** Told of everything, for the record. */
+  /** Called with every event, for the report. */
   readonly tell: (fields: Record<string, Json>) => void;
 }
 
@@ -29,24 +31,24 @@ const CONNECTION_MS = [500, 5000] as const;
 const PAUSE_MS = 100;
 
 export class Watcher {
-  /** By partition, in the order of time. */
+  /** Sessions by partition, oldest first. */
   readonly sessions = new Map<string, PartitionSession[]>();
   readonly #options: WatcherOptions;
   #lastId: string | undefined;
   #connections = 0;
-  /** The history was gone: what came in between can't be known, and a new series begins. */
+  /** True if the resume position is no longer in the watch history. The watcher then stops. */
   #gone = false;
 
   constructor(options: WatcherOptions) {
     this.#options = options;
   }
 
-  /** Connections that the system accepted. */
+  /** Number of connections that the system accepted. */
   get connections(): number {
     return this.#connections;
   }
 
-  /** True if the system gave up on its place. */
+  /** True if the system could not resume the watch. */
   get gone(): boolean {
     return this.#gone;
   }
@@ -60,7 +62,10 @@ export class Watcher {
     }
   }
 
-  /** Goes on until everything up to `revisions`, by partition, has been told of. Rejects after `timeoutMs`. */
+  /**
+   * Watches until each partition has reached its revision in `revisions`. Rejects after
+   * `timeoutMs`.
+   */
   async catchUp(revisions: ReadonlyMap<string, number>, timeoutMs: number): Promise<void> {
     const deadlineMs = performance.now() + timeoutMs;
     const done = () => [...revisions].every(([id, revision]) => this.#reached(id) >= revision);
@@ -76,7 +81,7 @@ export class Watcher {
 
   #reached(partition: string): number {
     const sessions = this.sessions.get(partition) ?? [];
-    // A mark stays below a revision that may have further events, though one of them was told before.
+    // Take the maximum, because a progress event can be below the revision of an earlier event.
     return Math.max(
       0,
       ...sessions.map(({ events, through }) => {
@@ -109,14 +114,14 @@ export class Watcher {
         if (!this.#take(event, node)) return;
       }
     } catch {
-      // A connection that breaks is resumed; what was told until then counts.
+      // The caller reconnects. The events received so far remain valid.
     } finally {
       clearInterval(timer);
       abort.abort();
     }
   }
 
-  /** False if the stream is over. */
+  /** Records an event. Returns false if it ends the stream. */
   #take({ event, data, id }: StreamEvent, node: SystemNode): boolean {
     const isFirst = this.#lastId === undefined;
     if (id !== undefined) this.#lastId = id;
@@ -126,7 +131,7 @@ export class Watcher {
     if (event === "progress") {
       for (const [partition, index] of Object.entries(fields.applied as Record<string, number>)) {
         const session = this.#session(partition);
-        // The first progress of a watch without a cursor says where it begins.
+        // The first progress event of a watch without a cursor gives its start position.
         if (isFirst) session.after = { revision: index, subIndex: Infinity };
         else session.through = index;
       }
@@ -135,7 +140,8 @@ export class Watcher {
     if (event !== "put" && event !== "delete" && event !== "expire") return false;
     const partition = String(fields.partition);
     let session = this.#session(partition);
-    // What follows a mark of progress must be behind it, which the check sees between two sessions.
+    // Start a new session, so that the checker verifies that later events follow the progress
+    // event.
     if (session.through !== undefined) session = this.#begin(partition);
     session.events.push({
       kind: event,

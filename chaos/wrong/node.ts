@@ -1,20 +1,23 @@
-// Stores that are wrong on purpose; a bench that passes one of them proves nothing. They speak the /key/ API as
-// far as the bench's clients do. Arguments: KIND NAME HOST:PORT FILE ALL-ADDRESSES. Ends with its standard input.
+// Deliberately buggy key-value stores, used as canaries: the chaos runner must find a violation in
+// each. They serve the key API and exit when stdin closes. Arguments: KIND NAME HOST:PORT FILE
+// ALL-ADDRESSES.
 //
-// - wrong-lww: each node keeps a copy, writes go to the one at hand and reach the others later, last write wins
-// - wrong-stale: the first node leads and all writes go through it; reads are answered from the copy at hand
-// - wrong-unsynced: the first node leads and answers everything, and writes to disk what it acknowledged later
+// - `wrong-lww`: every node accepts writes and replicates them asynchronously; the last write wins.
+// - `wrong-stale`: writes go through the first node, but reads are served from a lagging local
+//   copy.
+// - `wrong-unsynced`: the first node serves everything and acknowledges writes before persisting
+//   them.
 
 import { endWithInput, serve } from "../systems/gateway.ts";
 import { holds, keyApi, type Result, type Store } from "../systems/key_api.ts";
 
 interface Entry {
-  /** JSON; absent: deleted. */
+  /** Value as JSON. Absent for a deleted key. */
   readonly text?: string;
   readonly revision: number;
 }
 
-/** How late the copies and the disk are. */
+/** Delay of replication and of persistence. */
 const LAG_MS = 300;
 
 const [kind, name, http, file, list] = Deno.args as [string, string, string, string, string];

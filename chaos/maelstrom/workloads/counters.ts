@@ -1,5 +1,6 @@
-// Counters that agree in the end: each node's last read is the sum of all that was acknowledged and of some changes
-// whose outcome is unknown.
+// Maelstrom's `pn-counter` and `g-counter` workloads, for eventually consistent counters. Each
+// node's final read must equal the sum of all acknowledged adds plus any subset of the
+// indeterminate ones.
 
 import type { Json } from "../../../checker/mod.ts";
 import type {
@@ -15,7 +16,7 @@ import { rpcCall, valueOf } from "../calls.ts";
 
 const DELTA_MAX = 5;
 
-/** The sums that `known` and any part of `open` can make. */
+/** Returns every sum of `known` and a subset of `open`. */
 export function possibleSums(known: number, open: readonly number[]): ReadonlySet<number> {
   let sums = new Set([known]);
   for (const delta of open) sums = new Set([...sums, ...[...sums].map((sum) => sum + delta)]);

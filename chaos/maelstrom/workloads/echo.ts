@@ -1,4 +1,4 @@
-// Nodes send back what they are sent.
+// Maelstrom's `echo` workload: a node must return the payload that it received.
 
 import { draw } from "../../random.ts";
 import type { WorkloadDefinition } from "../../workloads/types.ts";

@@ -1,4 +1,5 @@
-// Append-only logs: clients send messages, and read them from where they, or others before them, had come to.
+// Maelstrom's `kafka` workload. Clients append messages to logs, poll the logs, and commit offsets
+// from which other clients resume.
 
 import type { Json } from "../../../checker/mod.ts";
 import { draw } from "../../random.ts";
@@ -20,9 +21,9 @@ import { flawsOfLogs, type Polled } from "../logs.ts";
 import { DEFAULTS } from "../options.ts";
 
 const TIMEOUT_MS = 5000;
-/** Logs that a client reads at a time. */
+/** Maximum number of logs assigned to one client. */
 const ASSIGNED_MAX = 4;
-/** Answers that one log may take to be read to its end. */
+/** Maximum number of polls in the final read of one log. */
 const ROUNDS_MAX = 10_000;
 
 type Offsets = Readonly<Record<string, number>>;
@@ -57,7 +58,7 @@ async function send(session: Session, rpc: Rpc): Promise<Outcome> {
   return outcomeOf(rpc, node, answer);
 }
 
-/** The last offset of each log in an answer. */
+/** Returns the last offset of each non-empty log in a poll response. */
 function lastOffsets(polled: Polled): Offsets {
   return Object.fromEntries(
     Object.entries(polled).filter(([, pairs]) => pairs.length > 0)
@@ -67,9 +68,9 @@ function lastOffsets(polled: Polled): Offsets {
 
 class KafkaRun implements WorkloadRun {
   readonly #settings: WorkloadSettings;
-  /** Logs that are written to. */
+  /** Logs that currently receive writes. */
   readonly #logs: Rotation;
-  /** Where each client reads on. */
+  /** Next offsets to poll, by client. */
   readonly #positions = new Map<number, Offsets>();
   readonly #known = new Set<string>();
   #final = new Set<string>();
@@ -100,7 +101,7 @@ class KafkaRun implements WorkloadRun {
     });
   }
 
-  /** The client turns to other logs, and goes on from their committed offsets. */
+  /** Assigns a new set of logs to the client, starting at their committed offsets. */
   #assign(client: number): Call {
     const { random } = this.#settings;
     const newest = this.#logs.begun;
@@ -147,7 +148,7 @@ class KafkaRun implements WorkloadRun {
         if (Object.keys(last).length === 0) return outcome;
         const next = Object.entries(last).map(([key, offset]) => [key, offset + 1]);
         this.#positions.set(client, { ...positions, ...Object.fromEntries(next) });
-        // Without an answer the next reader begins earlier than it had to.
+        // A failed commit is harmless: the next consumer only starts at an earlier offset.
         await send(session, { body: { type: "commit_offsets", offsets: last } });
         return outcome;
       },
@@ -168,7 +169,7 @@ class KafkaRun implements WorkloadRun {
     return Array.from({ length: this.#logs.begun }, (_, key) => this.#readAll(String(key)));
   }
 
-  /** Reads a log from its beginning until nothing more comes. */
+  /** Polls a log from offset 0 until a poll returns nothing new. */
   #readAll(key: string): Call {
     return {
       kind: "read-all",
@@ -196,7 +197,7 @@ class KafkaRun implements WorkloadRun {
 
   conclude({ calls, isComplete = false }: Evidence): Conclusion {
     const of = (kind: string) => calls.filter((call) => call.kind === kind);
-    // Of repeated last reads the last ones count.
+    // If the final reads were repeated, use the last one of each log.
     const finals = new Map(of("read-all").map((call) => [textOf(valueOf(call)), call]));
     const sends = of("send");
     const flaws = flawsOfLogs({

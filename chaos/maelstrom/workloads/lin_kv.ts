@@ -1,4 +1,4 @@
-// A key-value store in which every request takes effect at one moment between its call and its answer.
+// Maelstrom's `lin-kv` workload: reads, writes and compare-and-set on linearizable registers.
 
 import { casRegister, type Json, type Operation } from "../../../checker/mod.ts";
 import { draw } from "../../random.ts";
@@ -14,13 +14,13 @@ import { DEFAULTS } from "../options.ts";
 import { KEY_MISSING, PRECONDITION_FAILED } from "../rpc.ts";
 
 const VALUES = 5;
-/** Of one key: a history with many unknown outcomes has to stay one that can be judged. */
+/** Calls per key. Short histories stay tractable even with many indeterminate operations. */
 const CALLS_MAX = 100;
 
 type KeyInput = { readonly key: number; readonly f: string; readonly value?: Json };
 
 class LinKvRun implements WorkloadRun {
-  /** Keys are independent of each other. */
+  /** Compare-and-set register model, checked independently per key. */
   readonly model = {
     ...casRegister(),
     partition: ({ input }: Operation) => (input as unknown as KeyInput).key,
@@ -54,7 +54,7 @@ class LinKvRun implements WorkloadRun {
       body: { type: "cas", key, from, to },
       timeoutMs,
       read: () => true,
-      // Both say that the value was not `from`.
+      // Both errors prove that the value was not `from`.
       readError: (code) => code === KEY_MISSING || code === PRECONDITION_FAILED ? false : undefined,
     });
   }

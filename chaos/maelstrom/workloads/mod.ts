@@ -1,4 +1,4 @@
-// The workloads of Maelstrom's protocol, from the first challenge to the last.
+// Registry of the Maelstrom workloads.
 
 import type { WorkloadDefinition } from "../../workloads/types.ts";
 import { gCounter, pnCounter } from "./counters.ts";

@@ -1,4 +1,5 @@
-// Messages that reach every node, and sets that only grow: the same promise in two protocols.
+// Maelstrom's `broadcast` and `g-set` workloads. Both test an eventually consistent grow-only set;
+// they differ in message names and in the initial `topology` message.
 
 import type { Json } from "../../../checker/mod.ts";
 import type {
@@ -14,12 +15,12 @@ import { textOf } from "../json.ts";
 import { DEFAULTS } from "../options.ts";
 import { neighboursOf } from "../topology.ts";
 
-/** How one of the two protocols says it. */
+/** Message and field names of one of the two protocols. */
 interface Words {
   readonly add: "broadcast" | "add";
-  /** The field that carries an element. */
+  /** Request field that holds the element. */
   readonly element: "message" | "element";
-  /** The field of the answer to a read. */
+  /** Response field that holds the result of a read. */
   readonly all: "messages" | "value";
   readonly noun: string;
 }
@@ -28,7 +29,7 @@ class ElementsRun implements WorkloadRun {
   readonly before: readonly Call[];
   readonly #settings: WorkloadSettings;
   readonly #words: Words;
-  /** Acknowledged, as text. */
+  /** Acknowledged elements, as canonical JSON. */
   readonly #known = new Set<string>();
   #final: (ReadonlySet<string> | undefined)[] = [];
   #next = 0;

@@ -1,4 +1,5 @@
-// Transactions of reads and writes over several keys, judged by the dependencies that their answers show.
+// Maelstrom's `txn-list-append` and `txn-rw-register` workloads. Multi-key transactions are checked
+// for dependency cycles, as in Elle.
 
 import {
   checkTransactions,
@@ -28,7 +29,7 @@ const FLAWS_MAX = 10;
 
 type Step = readonly [f: string, key: number, value: Json];
 
-/** Whether an answer has the same steps, with values where nothing was written. */
+/** Returns whether a response repeats the requested micro-operations, with valid read values. */
 function completes(
   asked: readonly Step[],
   told: Json | undefined,
@@ -109,7 +110,9 @@ class TxnRun implements WorkloadRun {
   }
 }
 
-/** The record as the checker reads it; `index` is the call's place, whichever event it is. */
+/**
+ * Converts calls to checker events. Both events of a call use its invocation position as `index`.
+ */
 function eventsOf(calls: readonly RecordedCall[]): TransactionEvent[] {
   const events = calls.flatMap((one): [at: number, event: TransactionEvent][] => {
     const { process, call, return: returned, outcome } = one;

@@ -1,4 +1,4 @@
-// Nodes make ids, and none is ever made twice. An id may be any JSON.
+// Maelstrom's `unique-ids` workload: no ID may be generated twice. An ID can be any JSON value.
 
 import type { Flaw, WorkloadDefinition } from "../../workloads/types.ts";
 import { rpcCall } from "../calls.ts";

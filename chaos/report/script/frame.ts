@@ -1,21 +1,21 @@
 /// <reference lib="dom" />
-// What all charts of a report share: the plot area, the axis of time, colours. Runs in the page, embedded by its source
-// text: functions here use nothing but each other.
+// Drawing helpers shared by the report's charts: plot area, time axis and fault shading. These
+// functions are embedded in the page as source text, so they may refer only to each other.
 
 import type { ReportData } from "../data.ts";
 
-/** The part of time in view, in milliseconds since clients started. */
+/** The visible time range, in milliseconds since the clients started. */
 export interface View {
   from: number;
   to: number;
 }
 
-/** What the page gets of a report's data. */
+/** The part of the report data that is embedded in the page. */
 export type PageReport = Omit<ReportData, "results" | "figures">;
 
 export type Colours = Readonly<Record<string, string>>;
 
-/** What the charts show at the moment. */
+/** Current display state of the charts. */
 export interface Shown {
   readonly data: PageReport;
   readonly view: View;
@@ -23,10 +23,10 @@ export interface Shown {
   readonly shows: (call: number) => boolean;
 }
 
-/** A canvas ready to be drawn on. Pixels are CSS pixels. */
+/** A prepared canvas. Coordinates are in CSS pixels. */
 export interface Frame {
   readonly context: CanvasRenderingContext2D;
-  /** The plot area's left and right edge. */
+  /** Left and right edges of the plot area. */
   readonly left: number;
   readonly right: number;
   x(timeMs: number): number;
@@ -43,19 +43,19 @@ export function drawLine(
   context.stroke();
 }
 
-/** The round number, 1, 2 or 5 times a power of ten, that is at least `least`. */
+/** Rounds `least` up to 1, 2 or 5 times a power of ten. */
 export function niceStep(least: number): number {
   const power = 10 ** Math.floor(Math.log10(Math.max(least, 1e-9)));
   return [1, 2, 5, 10].map((times) => times * power).find((step) => step >= least * 0.999)!;
 }
 
-/** A time on the axis, as finely as `stepMs` asks. */
+/** Formats an axis label with the precision that `stepMs` requires. */
 export function timeText(timeMs: number, stepMs: number): string {
   const digits = stepMs >= 1000 ? 0 : stepMs >= 100 ? 1 : stepMs >= 10 ? 2 : 3;
   return `${(timeMs / 1000).toFixed(digits)} s`;
 }
 
-/** Sizes and clears a canvas; shades the faults in view, marks the elections and the calls that show what is wrong. */
+/** Resizes and clears a canvas, then draws the grid, faults, elections and violation markers. */
 export function makeFrame(
   canvas: HTMLCanvasElement,
   height: number,

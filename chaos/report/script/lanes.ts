@@ -1,10 +1,10 @@
 /// <reference lib="dom" />
-// Lanes over time: a row for each kind of fault, for each node and the leader it follows, for each client and its
-// calls. Runs in the page, embedded by its source text.
+// Timeline charts of the report: one row per kind of fault, per node (showing its leader) and per
+// client (showing its calls). Embedded in the page as source text.
 
 import { makeFrame, type Shown } from "./frame.ts";
 
-/** A rectangle that says something when it is pointed at. */
+/** A rectangle with a tooltip. */
 export interface Area {
   readonly x: number;
   readonly y: number;
@@ -133,7 +133,7 @@ export function drawLeaders(
   return areas;
 }
 
-/** Returns how high a lane is, and where the first begins. */
+/** Draws each client's calls. Returns the row height and the top of the first row. */
 export function drawCalls(
   canvas: HTMLCanvasElement,
   shown: Shown,
@@ -158,7 +158,7 @@ export function drawCalls(
   context.rect(left, 0, right - left, height);
   context.clip();
   const names = ["ok", "fail", "info"];
-  // At a coarse scale many calls share a pixel of a lane: one of them will do, but never hide the rare ones.
+  // When zoomed out, draw one call per pixel, lane and outcome, so that rare outcomes stay visible.
   const lastPixel = new Int32Array(3 * data.clients).fill(-1);
   for (let i = 0; i < at.length; i++) {
     const endMs = took[i] === null ? data.durationMs : at[i]! + took[i]!;

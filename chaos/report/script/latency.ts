@@ -1,10 +1,10 @@
 /// <reference lib="dom" />
-// Every call as a dot at its start and its latency, on a logarithmic scale, with quantiles over time. Runs in the page,
-// embedded by its source text.
+// Latency chart of the report: a scatter plot of all calls on a logarithmic scale, with quantile
+// lines. Embedded in the page as source text.
 
 import { drawLine, makeFrame, type Shown } from "./frame.ts";
 
-/** Where a dot was drawn, for the tip. */
+/** Positions of the drawn points, for tooltips. */
 export interface Dots {
   readonly x: Float32Array;
   readonly y: Float32Array;
@@ -12,7 +12,7 @@ export interface Dots {
   readonly count: number;
 }
 
-/** Quantiles of the decided calls in windows of the view: [middle of the window, p50, p95, p99]. */
+/** Returns `[midpoint, p50, p95, p99]` of the successful calls for each time window in view. */
 export function quantilesOf(
   { data, view, shows }: Shown,
   windows: number,
@@ -77,7 +77,7 @@ export function drawLatency(
   };
   const names = ["ok", "fail", "info"];
   const crowded = at.length * (data.durationMs / (view.to - view.from)) > 20_000;
-  // The rare outcomes last, so that they are on top.
+  // Draw the rare outcomes last, so that they are on top.
   for (let kind = 0; kind < 3; kind++) {
     context.fillStyle = colours[names[kind]!];
     context.globalAlpha = kind > 0 ? 0.9 : crowded ? 0.26 : 0.42;

@@ -1,6 +1,7 @@
 /// <reference lib="dom" />
-// Starts a report's page: draws the panels, follows pointer, keys and the colour scheme, opens the checker's page when it
-// comes near. Runs in the page, embedded by its source text.
+// Entry point of the report page's script. It draws the charts, handles pointer, keyboard and
+// colour scheme events, and loads the checker's page into its iframe. Embedded in the page as
+// source text.
 
 import { drawCalls, drawFaults, drawLeaders } from "./lanes.ts";
 import { drawLatency } from "./latency.ts";
@@ -165,7 +166,7 @@ export function startReport(): void {
     });
     overlay.addEventListener("dblclick", () => look(0, data.durationMs));
     overlay.addEventListener("wheel", (event) => {
-      // A plain wheel scrolls the page, as a reader expects.
+      // Without a modifier key, the wheel scrolls the page.
       if (!event.ctrlKey && !event.metaKey) return;
       event.preventDefault();
       zoom(Math.exp(event.deltaY * 0.004), timeAt(event.offsetX));
@@ -198,7 +199,8 @@ export function startReport(): void {
   function connectProof(): void {
     const frame = byId<HTMLIFrameElement | null>("proof");
     if (frame === null) return;
-    // Once the page stands, so that it is there when it is printed; until then it takes no room on paper.
+    // Load the frame right after the page so that it can be printed. Until then, print styles hide
+    // it.
     frame.addEventListener("load", () => {
       const height = frame.contentDocument!.documentElement.scrollHeight;
       if (frame.srcdoc === "" || height === 0) return;
@@ -233,6 +235,6 @@ export function startReport(): void {
     redraw();
   });
   draw();
-  // For tests.
+  // Exposed for tests.
   page.pontoonReport = { view, draw, drawn, look };
 }

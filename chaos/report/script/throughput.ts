@@ -1,13 +1,14 @@
 /// <reference lib="dom" />
-// Operations a second by outcome, stacked. Runs in the page, embedded by its source text.
+// Throughput chart of the report: operations per second, stacked by outcome. Embedded in the page
+// as source text.
 
 import { drawLine, makeFrame, niceStep, type Shown } from "./frame.ts";
 
-/** What each slice of time saw, for the tip. */
+/** Rates per time bucket, for tooltips. */
 export interface Slices {
   readonly fromMs: number;
   readonly lengthMs: number;
-  /** By outcome, each a second. */
+  /** Operations per second, indexed by outcome and then by bucket. */
   readonly rates: readonly (readonly number[])[];
 }
 
@@ -27,7 +28,7 @@ export function drawThroughput(
   const sums = [0, 1, 2].map(() => new Array(count).fill(0));
   for (let i = 0; i < at.length; i++) {
     if (!shows(i)) continue;
-    // It is counted when its outcome was known.
+    // Count a call in the bucket in which it completed.
     const slice = Math.floor((at[i]! + (took[i] ?? 0) - fromMs) / lengthMs);
     if (slice >= 0 && slice < count) sums[outcome[i]!]![slice] += 1000 / lengthMs;
   }

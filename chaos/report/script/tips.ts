@@ -1,11 +1,11 @@
-// What is under the pointer. Runs in the page, embedded by its source text.
+// Tooltips for the report's charts. Embedded in the page as source text.
 
 import type { Dots } from "./latency.ts";
 import type { Area } from "./lanes.ts";
 import type { Shown } from "./frame.ts";
 import type { Slices } from "./throughput.ts";
 
-/** What was drawn, for finding it again. */
+/** Geometry of the drawn charts, for hit testing. */
 export interface Drawn {
   faults: readonly Area[];
   leaders: readonly Area[];
@@ -14,7 +14,7 @@ export interface Drawn {
   lanes: { readonly top: number; readonly row: number };
 }
 
-/** The dot nearest to a point, or -1. */
+/** Returns the call whose point is nearest to (x, y) within 9 pixels, or -1. */
 export function callNear(dots: Dots, x: number, y: number): number {
   let nearest = -1;
   let best = 81;
@@ -30,7 +30,7 @@ export function callNear(dots: Dots, x: number, y: number): number {
   return nearest;
 }
 
-/** Lines about what is at a point of a panel; the first is the most important. */
+/** Returns the tooltip lines for a position in a chart. The first line is the title. */
 export function describeAt(
   { data, shows }: Shown,
   drawn: Drawn,

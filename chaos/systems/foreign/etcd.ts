@@ -1,5 +1,5 @@
-// etcd: a member on each node, clients by its JSON gateway. All members reach a member by one address; who dialled is told by
-// the header X-Server-From of its requests.
+// etcd as a system under test. Clients use its JSON gateway. Each member advertises one peer
+// address, so the proxy identifies the dialling member by the `X-Server-From` request header.
 
 import { createHash } from "node:crypto";
 import type { PartitionStatus } from "../../types.ts";
@@ -10,8 +10,8 @@ const CLUSTER_TOKEN = "chaos";
 const ASK_TIMEOUT_MS = 2000;
 
 /**
- * The id of a first member, in hex as etcd writes it: the first eight bytes of SHA-1 over its peer URL and the cluster's
- * token (server/etcdserver/api/membership, NewMember).
+ * Computes the hexadecimal ID of an initial member: the first 8 bytes of the SHA-1 of its peer URL
+ * and the cluster token (see `NewMember` in etcd's `server/etcdserver/api/membership`).
  */
 function memberId(peer: string): string {
   const digest = createHash("sha1").update(`http://${peer}${CLUSTER_TOKEN}`).digest("hex");
@@ -39,7 +39,7 @@ function versionText(): string {
 export const etcd: Foreign = {
   name: "etcd",
   features: ["kv", "conditions", "txn", "ttl", "watch"],
-  // Whole seconds, and no less than one and a half elections. A new leader gives every lease its full time again.
+  // etcd TTLs are in seconds and at least 1.5 election timeouts. A new leader renews every lease.
   leases: { ttlMs: [2000, 3000], lateMs: 5000 },
   obstacle: () =>
     findProgram(["etcd"]) === undefined ? "needs etcd (apt-get install etcd-server)" : undefined,

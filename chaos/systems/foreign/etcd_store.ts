@@ -1,5 +1,5 @@
-// A node of etcd as a store behind the clients' API, by way of its JSON gateway. What etcd leaves undecided stays
-// undecided; nothing is sent twice.
+// Implements the gateway's `Store` on one etcd member, through etcd's JSON API. Requests are never
+// retried, and indeterminate failures are reported as such.
 
 import { TextLineStream } from "@std/streams";
 import {
@@ -15,7 +15,7 @@ interface EtcdHeader {
   readonly revision: string;
 }
 
-/** One answer to one operation; etcd leaves out what is zero, false or empty. */
+/** Response to one operation. etcd omits fields that are zero, false or empty. */
 interface EtcdResponse {
   readonly response_range?: { readonly kvs?: readonly { value?: string; mod_revision: string }[] };
   readonly response_put?: { readonly prev_kv?: unknown };
@@ -29,9 +29,11 @@ interface EtcdTxn {
 }
 
 const REQUEST_TIMEOUT_MS = 5000;
-/** On a pooled connection that is reset, fetch would send a write again by itself. */
+/**
+ * Client without connection pooling, because `fetch` resends a request when a pooled one is reset.
+ */
 const CLIENT = Deno.createHttpClient({ poolMaxIdlePerHost: 0 });
-/** Words of etcd's that say that a request has not been proposed. All other failures leave it open. */
+/** Matches etcd errors that mean the request was not proposed. All others are indeterminate. */
 const REFUSED = /no leader|too many requests|duplicate key|invalid|not capable/;
 const RESULTS = { "=": "EQUAL", "!=": "NOT_EQUAL", "<": "LESS", ">": "GREATER" } as const;
 
@@ -45,7 +47,7 @@ function compareOf(compare: Compare): unknown {
     const result = compare.exists ? "GREATER" : "EQUAL";
     return { key, target: "CREATE", result, create_revision: "0" };
   }
-  // Of an absent key every comparison of values is false in etcd, this one too; for the bench's clients it is true.
+  // etcd evaluates every value comparison on a missing key as false, but the key API requires true.
   if ("text" in compare && compare.op === "!=") {
     throw new StoreError("etcd can't ask whether a value is absent or another");
   }
@@ -70,7 +72,7 @@ function resultOf({ op }: Operation, response: EtcdResponse): Result {
   return { op, found: { text: textOf(found.value), revision: Number(found.mod_revision) } };
 }
 
-/** Whether an operation left something else than it found. */
+/** Returns whether an operation modified the store. */
 function changes(result: Result): boolean {
   return result.op === "put" || (result.op === "delete" && result.deleted);
 }
@@ -102,12 +104,12 @@ function* eventsOf(told: EtcdWatch, after: number | undefined): Generator<WatchE
   }
 }
 
-/** The key after all that begin with `prefix`. */
+/** Returns the exclusive end of the key range that starts with `prefix`. */
 function endOf(prefix: string): string {
   return prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
 }
 
-/** The node of etcd at `target`, HOST:PORT. */
+/** Returns a store for the etcd member at `target` (HOST:PORT). */
 export function etcdStore(target: string): Store {
   const post = (path: string, document: unknown, signal?: AbortSignal) =>
     fetch(`http://${target}/v3/${path}`, {
@@ -123,7 +125,7 @@ export function etcdStore(target: string): Store {
     const words = String(body.error ?? body.message ?? response.status);
     throw REFUSED.test(words) ? new StoreError(words) : new Error(words);
   };
-  /** A lease of its own for each key: that is what a time to live is. */
+  /** Implements a TTL by granting a new lease for the transaction. */
   const leaseFor = async (operations: readonly Operation[]): Promise<string | undefined> => {
     const ttlMs = operations.map((one) => one.op === "put" ? one.ttlMs : undefined).find(Boolean);
     if (ttlMs === undefined) return undefined;
@@ -163,7 +165,7 @@ export function etcdStore(target: string): Store {
       });
       const done = succeeded ? then : otherwise;
       const results = done.map((operation, i) => resultOf(operation, responses[i] ?? {}));
-      // Of a transaction that changed nothing the header holds the revision of the write before it.
+      // If the transaction changed nothing, the header holds the revision of an earlier write.
       return results.some(changes)
         ? { succeeded, revision: Number(header.revision), results }
         : { succeeded, results };

@@ -1,5 +1,5 @@
-// What a system that people run has to say of itself to stand behind the bench, and how it is put there: its programs as
-// they are installed, each node with all that it starts, and a gateway that speaks the clients' API before each.
+// Adapter framework for external systems such as etcd, Redis and PostgreSQL. Nodes run the
+// installed binaries, and a gateway translates the key API for each node.
 
 import type { Ability, Feature, Leases } from "../../types.ts";
 import type { SystemKind } from "../cluster.ts";
@@ -7,34 +7,40 @@ import { gatewayCommand, withGateways } from "../gateways.ts";
 import type { Layout, LinkShape, Place } from "../places.ts";
 import { Reaping } from "../program/reaping.ts";
 
-/** A system that people run. */
+/** Description of an external system. */
 export interface Foreign {
   readonly name: string;
   readonly features: readonly Feature[];
   readonly leases?: Leases;
-  /** Of the machine under its nodes: "clocks" but for programs in Go, "space" where a node leaves its folder in place. */
+  /**
+   * Supported machine faults. "clocks" does not work for Go programs, and "space" requires that a
+   * node never replaces its data directory.
+   */
   readonly suffers: readonly Extract<Ability, "clocks" | "space">[];
-  /** Why it can't run here, with the way to install what is missing; undefined if it can. */
+  /** Returns why the system cannot run here and what to install, or undefined if it can run. */
   obstacle(): string | undefined;
   /**
-   * The links between its nodes. Absent: each node tells all others one address of its own, so that no proxy can stand
-   * between them, and only namespaces can part them.
+   * How the proxy intercepts peer links. Absent if each node advertises a single address that
+   * cannot be proxied, so that partitions require network namespaces.
    */
   readonly links?: LinkShape;
-  /** Its nodes for one run, at the places of `layout`. */
+  /** Configures the nodes for one run. */
   nodes(layout: Layout): ForeignNodes;
 }
 
-/** The nodes of one run. Every place and layout is that of the system's own programs. */
+/**
+ * The nodes of one run. All `Place` and `Layout` arguments have the real addresses, not the
+ * gateway's.
+ */
 export interface ForeignNodes
   extends Pick<SystemKind, "command" | "status" | "examine" | "clock" | "versions"> {
-  /** The store in gateway.ts by which clients reach them. */
+  /** Name of the store in `gateway.ts` that connects to the nodes. */
   readonly store: string;
-  /** What that store is told of one node. Default: where clients reach it. */
+  /** Returns the store's connection target for a node. Default: the node's client address. */
   target?(place: Place): string;
 }
 
-/** The first of `names` in `folders`, by default those of the PATH. */
+/** Returns the path of the first of `names` found in `folders`, which defaults to `PATH`. */
 export function findProgram(names: readonly string[], folders?: readonly string[]) {
   const all = folders ?? (Deno.env.get("PATH") ?? "").split(":").filter((part) => part !== "");
   return names.flatMap((name) => all.map((folder) => `${folder}/${name}`)).find(isFile);
@@ -48,7 +54,7 @@ function isFile(path: string): boolean {
   }
 }
 
-/** Puts the system behind the bench. */
+/** Builds the `SystemKind` and layout that run an external system behind gateways. */
 export function foreignKind(
   { name, features, leases, nodes }: Foreign,
   plain: Layout,
@@ -77,7 +83,7 @@ export function foreignKind(
       versions: () => own.versions(),
       close: () => reaping.close(),
     },
-    // The gateway answers for its node.
+    // Readiness probes go to the node's gateway.
     layout: {
       ...layout,
       places: layout.places.map((place) => ({ ...place, http: place.clientHttp })),

@@ -1,4 +1,4 @@
-// The systems that people run, as the bench has them ready.
+// Registry of the built-in external systems.
 
 import { etcd } from "./etcd.ts";
 import type { Foreign } from "./foreign.ts";

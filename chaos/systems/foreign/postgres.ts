@@ -1,5 +1,5 @@
-// PostgreSQL with streaming replication and a failover by promotion (postgres_agent.ts). `postgres` commits as it comes,
-// without waiting for replicas; with `postgres-sync` a commit waits until a majority has it.
+// PostgreSQL as a system under test, with streaming replication and failover (`postgres_agent.ts`).
+// `postgres` replicates asynchronously; with `postgres-sync`, a commit waits for a majority.
 
 import { existsSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { until } from "../../wait.ts";
@@ -11,10 +11,10 @@ import type { AgentOptions, AgentStatus } from "./postgres_agent.ts";
 const AGENT = localPath("./postgres_agent.ts", import.meta.url);
 const PERMISSIONS = ["--allow-all"];
 const FORMED_TIMEOUT_MS = 40_000;
-/** Debian keeps the servers of each version here, off the PATH. */
+/** Directory in which Debian installs each server version, outside `PATH`. */
 const DEBIAN = "/usr/lib/postgresql";
 
-/** The folder of the server's programs, the newest version's where there are several. */
+/** Returns the directory of the server binaries: from `PATH`, or else the newest Debian version. */
 function programs(): string | undefined {
   let versions: string[] = [];
   try {
@@ -32,7 +32,7 @@ function statusFile({ dataDir }: Place): string {
   return `${dataDir}.status`;
 }
 
-/** What a node's agent said last. */
+/** Reads the latest status that a node's agent wrote. */
 function toldBy(place: Place): AgentStatus {
   return JSON.parse(readFileSync(statusFile(place), "utf8"));
 }
@@ -55,7 +55,7 @@ export function postgres(isSync: boolean): Foreign {
       const othersOf = ({ name }: Place) => places.filter((other) => other.name !== name);
       return {
         store: "postgres",
-        // An application asks the server at hand first.
+        // A client tries its local server first.
         target: (place) =>
           JSON.stringify([place, ...othersOf(place)].map(({ clientHttp }) => clientHttp)),
         command(place) {
@@ -77,7 +77,10 @@ export function postgres(isSync: boolean): Foreign {
           const { term, leader } = toldBy(place);
           return Promise.resolve([{ partition: "1", term, leader }]);
         },
-        /** Without the primary's log a replica can't take over. */
+        /**
+         * Waits until the node is replicating, because a replica without the log cannot be
+         * promoted.
+         */
         examine: (place) =>
           until(`${place.name} has its primary's log`, FORMED_TIMEOUT_MS, () => {
             return existsSync(statusFile(place)) && toldBy(place).isLinked;

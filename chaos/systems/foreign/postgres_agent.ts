@@ -1,6 +1,11 @@
-// A node of PostgreSQL and the script that watches over it, as people write them for failovers without a consensus store:
-// a replica that misses its primary takes over when a majority can't see one, the furthest replica first. A server that was
-// primary comes back as a replica; a primary that no majority hears steps down. Argument: AgentOptions as JSON.
+// Failover agent for one PostgreSQL node, modelled on the scripts that are used without a consensus
+// store. It takes `AgentOptions` as a JSON argument, supervises the local server and polls all
+// servers in rounds.
+//
+// - If a replica reaches a majority and sees no primary for `HEADLESS_MS`, the most advanced
+//   replica is promoted.
+// - A primary steps down if it reaches no majority for `LONELY_MS`, or if it sees a newer primary.
+// - A restarted server always starts as a replica.
 
 import { existsSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { type ChildProcess, spawn } from "node:child_process";
@@ -13,35 +18,35 @@ import { SCHEMA } from "./postgres_store.ts";
 export interface AgentOptions {
   readonly name: string;
   readonly address: string;
-  /** The other nodes, each as this one reaches it. */
+  /** Addresses by which this node reaches the other nodes, by name. */
   readonly peers: Readonly<Record<string, string>>;
-  /** The first node begins as the primary. */
+  /** True for the node that creates the database and starts as the primary. */
   readonly isFirst: boolean;
   readonly dataDir: string;
-  /** Folder of PostgreSQL's programs. */
+  /** Directory of the PostgreSQL binaries. */
   readonly programs: string;
-  /** Replicas that must have a commit before it counts. */
+  /** Number of synchronous replicas that must confirm a commit. */
   readonly copies: number;
 }
 
-/** What the agent writes beside the data at each round, as JSON. */
+/** Contents of the JSON status file, which the agent rewrites in every round. */
 export interface AgentStatus {
   readonly term: number;
   readonly leader?: string;
-  /** It is the primary, or gets the primary's log. */
+  /** True if the server is the primary or is streaming from another server. */
   readonly isLinked: boolean;
   readonly wallMs: number;
 }
 
-/** What a server says of itself. */
+/** Replication state of one server. */
 interface Said {
   readonly name: string;
   readonly isPrimary: boolean;
-  /** Number of the last failover that it knows of. */
+  /** Number of the latest failover that the server knows of. */
   readonly term: number;
-  /** Up to where it has the log. */
+  /** WAL position (LSN) that the server has reached. */
   readonly position: number;
-  /** It gets the log from another server. */
+  /** True if the server is streaming from another server. */
   readonly isFed: boolean;
   readonly upstream: string;
 }
@@ -55,16 +60,18 @@ const LOOK = `select not pg_is_in_recovery() as "isPrimary",
   current_setting('primary_conninfo') as upstream`;
 const ROUND_MS = 200;
 const ASK_TIMEOUT_MS = 500;
-/** On a busy machine everything may take longer by this multiple of what its own server does. */
+/**
+ * Timeouts are extended by this multiple of the local server's latency, to tolerate a busy machine.
+ */
 const SLOW_FACTOR = 4;
-/** More is a pause of this process. */
+/** Cap on a latency sample. A longer one means that this process was paused. */
 const SLOW_MS_MAX = 500;
-/** A primary that hears no majority for this long steps down; replicas wait longer before one takes over. */
+/** Time without a majority after which a primary steps down. Must be below `HEADLESS_MS`. */
 const LONELY_MS = 900;
 const HEADLESS_MS = 1600;
-/** A replica that its primary does not feed for this long has another history, and begins anew. */
+/** Time without streaming after which a replica is assumed to have diverged and is rebuilt. */
 const STARVED_MS = 3000;
-/** PostgreSQL refuses to run as root. It runs as the user `nobody` then, with the right to use root's folders. */
+/** Command prefix that drops root, which PostgreSQL requires, but keeps access to root's files. */
 const UNPRIVILEGED = Deno.uid() !== 0 ? [] : [
   ...["setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups"],
   ...["--inh-caps", "+dac_override", "--ambient-caps", "+dac_override"],
@@ -74,9 +81,9 @@ const options: AgentOptions = JSON.parse(Deno.args[0]!);
 const { name, address, peers, dataDir, copies } = options;
 const servers = new Map([[name, address], ...Object.entries(peers)]);
 const connections = new Map<string, Client>();
-/** How long its own server takes to answer, of late: that much slower all others may be without being gone. */
+/** Decaying maximum of the local server's response time. */
 let slowMs = 0;
-/** The highest that any server has told. */
+/** Highest term that any server has reported. */
 let latestTerm = 0;
 let server: ChildProcess | undefined;
 
@@ -92,7 +99,7 @@ async function run(program: string, ...args: string[]): Promise<boolean> {
 
 function startServer(isReplica: boolean): void {
   if (isReplica) writeFileSync(`${dataDir}/standby.signal`, "");
-  // The server before has ended; its number may belong to another process by now.
+  // The previous server has exited, and its PID may have been reused.
   rmSync(`${dataDir}/postmaster.pid`, { force: true });
   const { host, port } = split(address);
   const settings = {
@@ -100,7 +107,7 @@ function startServer(isReplica: boolean): void {
     port,
     unix_socket_directories: "",
     cluster_name: name,
-    // Nothing that the bench does to it takes what the system's page cache holds.
+    // No fault that applies to this system discards the page cache.
     fsync: "off",
     wal_retrieve_retry_interval: "200ms",
     wal_sender_timeout: "2s",
@@ -111,12 +118,12 @@ function startServer(isReplica: boolean): void {
   const child = start("postgres", ["-D", dataDir, ...flags]);
   server = child;
   child.on("exit", (code) => {
-    // The bench starts the node again.
+    // The chaos runner restarts the node.
     if (server === child) Deno.exit(code === 0 ? 1 : code ?? 1);
   });
 }
 
-/** At once: what was not replicated is left for the next start to find. */
+/** Stops the server in immediate mode, without waiting for replication. */
 async function stopServer(): Promise<void> {
   const child = server!;
   server = undefined;
@@ -127,7 +134,7 @@ async function stopServer(): Promise<void> {
   await ended;
 }
 
-/** The rows of the last statement in `text`. */
+/** Runs SQL on a node and returns the rows of the last statement. */
 async function query(node: string, text: string): Promise<Record<string, string>[]> {
   let client = connections.get(node);
   try {
@@ -162,7 +169,7 @@ function upstreamOf(node: string): string {
   return `host=${host} port=${port} user=${USER} application_name=${name} ${plainly}`;
 }
 
-/** The server that `node` copies its log from; "" if there is none. */
+/** Points `node` at the primary with the connection string `upstream`. "" stops its replication. */
 async function feed(node: string, upstream: string): Promise<void> {
   await query(node, `alter system set primary_conninfo = '${upstream}'`);
   await query(node, "select pg_reload_conf()");
@@ -179,7 +186,7 @@ async function create(): Promise<void> {
   while (await query(name, tables).catch(() => undefined) === undefined) await sleep(ROUND_MS);
 }
 
-/** Takes a copy of `node`'s data in place of its own. */
+/** Replaces the local data with a base backup of `node`. */
 async function copy(node: string): Promise<boolean> {
   const fresh = `${dataDir}.new`;
   rmSync(fresh, { recursive: true, force: true });
@@ -191,7 +198,10 @@ async function copy(node: string): Promise<boolean> {
   return true;
 }
 
-/** Keeps all replicas in reach from the old primary, and takes over if none of them is ahead. */
+/**
+ * Detaches all reachable replicas from the old primary, then promotes this node if it is the most
+ * advanced.
+ */
 async function elect(others: readonly Said[]): Promise<void> {
   const voters = [name, ...others.map((other) => other.name)];
   await Promise.all(voters.map((voter) => feed(voter, "")));
@@ -209,13 +219,13 @@ async function elect(others: readonly Said[]): Promise<void> {
   while (await query(name, term).catch(() => undefined) === undefined) await sleep(ROUND_MS);
 }
 
-/** Whether one primary has to make room for another. Never both: of two in the same term one goes on. */
+/** Returns whether primary `own` must yield to `other`. Names break ties, so exactly one yields. */
 function isReplacedBy(own: Said, other: Said): boolean {
   return other.term > own.term || (other.term === own.term && other.name < own.name);
 }
 
 async function watch(): Promise<never> {
-  // Before it has heard a majority for the first time, it can't miss one.
+  // The step-down timer starts only after the first contact with a majority.
   let majorityMs = Infinity;
   let primaryMs = performance.now();
   let fedMs = primaryMs;
@@ -235,7 +245,7 @@ async function watch(): Promise<never> {
       isLinked: own.isPrimary || own.isFed,
       wallMs: Date.now(),
     };
-    // Whole at any moment.
+    // Replace the status file atomically.
     writeFileSync(`${dataDir}.told`, JSON.stringify(status));
     renameSync(`${dataDir}.told`, `${dataDir}.status`);
     if (own.isPrimary) {

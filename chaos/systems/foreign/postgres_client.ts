@@ -1,4 +1,4 @@
-// Connections to servers of PostgreSQL.
+// Opens and closes PostgreSQL connections.
 
 // @ts-types="npm:@types/pg@8.23.1"
 import pg from "pg";
@@ -6,11 +6,11 @@ import { split } from "../places.ts";
 
 export type Client = pg.Client;
 
-/** Superuser of the servers that the bench sets up, known to none but their own network. */
+/** Superuser of the test servers, which are reachable only on the test network. */
 export const USER = "chaos";
 export const DATABASE = "postgres";
 
-/** A connection to the server at `address`; each of its queries fails after `timeoutMs`. */
+/** Connects to the server at `address`. Each query times out after `timeoutMs`. */
 export async function connect(
   address: string,
   timeoutMs: number,
@@ -23,12 +23,12 @@ export async function connect(
     connectionTimeoutMillis: connectTimeoutMs,
     query_timeout: timeoutMs,
   });
-  client.on("error", () => {}); // the next query tells of it
+  client.on("error", () => {}); // the next query reports the error
   await client.connect();
   return client;
 }
 
-/** Closes a connection in whatever state it is. */
+/** Closes a connection, ignoring errors. */
 export function drop(client: Client): void {
   client.end().catch(() => {});
 }

@@ -1,10 +1,13 @@
-// PostgreSQL as a store behind the clients' API, on whichever server takes writes. What is not known to be committed stays
-// undecided; nothing is sent twice.
+// Implements the gateway's `Store` on the current PostgreSQL primary. Transactions are never
+// retried, and a failure during COMMIT is reported as indeterminate.
 
 import { apply, holds, type Store, StoreError } from "../key_api.ts";
 import { type Client, connect, drop } from "./postgres_client.ts";
 
-/** Of a key group, or a key without one, `clocks` holds the latest revision; who writes locks it. */
+/**
+ * Table definitions. `clocks` holds the latest revision of each key group, and writers lock its
+ * row.
+ */
 export const SCHEMA = `
   create table if not exists records (key text primary key, value text not null, revision bigint not null);
   create table if not exists clocks (key_group text primary key, revision bigint not null);`;
@@ -17,12 +20,12 @@ interface Row {
   readonly revision: string;
 }
 
-/** What shares a revision with `key`: the keys that carry the same {tag}. */
+/** Returns the group of `key`: its `{tag}`, or the key itself if it has no tag. */
 function groupOf(key: string): string {
   return /\{(.+?)\}/.exec(key)?.[1] ?? key;
 }
 
-/** Opens a connection to the first of `servers` that is no replica, as `target_session_attrs=read-write` does. */
+/** Connects to the first of `servers` that is a primary, like `target_session_attrs=read-write`. */
 async function connectToPrimary(servers: readonly string[]): Promise<Client> {
   for (const server of servers) {
     const client = await connect(server, TIMEOUT_MS, CONNECT_TIMEOUT_MS).catch(() => undefined);
@@ -34,7 +37,7 @@ async function connectToPrimary(servers: readonly string[]): Promise<Client> {
   throw new StoreError("no server takes writes");
 }
 
-/** `servers`: HOST:PORT of each, in the order in which they are tried. */
+/** Returns a store for `servers`, a list of HOST:PORT addresses that are tried in order. */
 export function postgresStore(servers: readonly string[]): Store {
   const idle: Client[] = [];
 
@@ -50,14 +53,17 @@ export function postgresStore(servers: readonly string[]): Store {
       return result;
     } catch (cause) {
       drop(client);
-      // Without a COMMIT nothing has happened, and nothing will.
+      // A transaction that failed before COMMIT cannot take effect.
       throw isCommitting ? cause : new StoreError(String(cause));
     }
   }
 
-  /** Above every revision of what has these keys. Transactions that write there come one after the other. */
+  /**
+   * Locks the groups of `keys`, serializing their writers, and returns a revision above all of
+   * theirs.
+   */
   async function nextRevision(client: Client, keys: readonly string[]): Promise<number> {
-    // All lock in the same order.
+    // Lock in sorted order to avoid deadlocks.
     const groups = [...new Set(keys.map(groupOf))].sort();
     const { rows } = await client.query<Row>(
       `insert into clocks select unnest($1::text[]), 1 on conflict (key_group)
@@ -91,7 +97,7 @@ export function postgresStore(servers: readonly string[]): Store {
         const keys = [...new Set([...compares, ...all].map(({ key }) => key))];
         const isReading = all.every(({ op }) => op === "get");
         const revision = isReading ? 0 : await nextRevision(client, keys);
-        // One statement sees one moment.
+        // A single statement reads from one snapshot.
         const { rows } = await client.query<Row>(
           "select key, value, revision from records where key = any($1)",
           [keys],

@@ -1,5 +1,4 @@
-// What the systems of Redis have in common: its programs or those of Valkey, whichever are installed, and questions to a
-// server.
+// Helpers shared by the Redis systems: locating the Redis or Valkey binary, and querying a server.
 
 import { split } from "../places.ts";
 import { findProgram } from "./foreign.ts";
@@ -7,7 +6,7 @@ import { findProgram } from "./foreign.ts";
 const SERVERS = ["valkey-server", "redis-server"];
 const ASK_TIMEOUT_MS = 1000;
 
-/** The server's program, if it is installed. */
+/** Returns the path of the server binary, if one is installed. */
 export function server(): string | undefined {
   return findProgram(SERVERS);
 }
@@ -18,13 +17,16 @@ export function redisObstacle(): string | undefined {
     : undefined;
 }
 
-/** Two servers as one node, each by its configuration; `more` are further arguments of the second. */
+/**
+ * Returns a command that runs two servers, given their configuration files, as one node. `more`
+ * holds extra arguments for the second server.
+ */
 export function twoServers(first: string, second: string, ...more: string[]) {
   const script = '"$0" "$1" & shift; exec "$0" "$@"';
   return { program: "/bin/sh", args: ["-c", script, server()!, first, second, ...more] };
 }
 
-/** Sends one command to the server at `address`, and rejects if it does not answer soon. */
+/** Sends one command to the server at `address`. Rejects after `ASK_TIMEOUT_MS`. */
 export async function ask(address: string, command: string, ...args: string[]): Promise<unknown> {
   const { Redis } = await import("ioredis");
   const client = new Redis({
@@ -35,7 +37,7 @@ export async function ask(address: string, command: string, ...args: string[]): 
     commandTimeout: ASK_TIMEOUT_MS,
     retryStrategy: () => null,
   });
-  client.on("error", () => {}); // the command tells of it
+  client.on("error", () => {}); // the command reports the error
   try {
     await client.connect();
     return await client.call(command, ...args);
@@ -44,13 +46,13 @@ export async function ask(address: string, command: string, ...args: string[]): 
   }
 }
 
-/** Whether a server that is a replica has its master's data; true of a master. */
+/** Returns whether the server is a master, or a replica whose link to its master is up. */
 export async function isLinked(address: string): Promise<boolean> {
   const text = await ask(address, "INFO", "replication").catch(() => "");
   return /role:master|master_link_status:up/.test(String(text));
 }
 
-/** What a server's own clock says. */
+/** Returns the server's wall-clock time in milliseconds. */
 export async function clockOf(address: string): Promise<number> {
   const [seconds, micros] = await ask(address, "TIME") as string[];
   return Number(seconds) * 1000 + Number(micros) / 1000;
@@ -62,7 +64,7 @@ export function redisVersions(): Promise<Record<string, string>> {
   return Promise.resolve({ server: /v=(\S+)/.exec(text)?.[1] ?? text.trim() });
 }
 
-/** Replicas that have a write before it is acknowledged, where that is asked for: a majority with the master. */
+/** Returns the number of replicas that form a majority together with the master. */
 export function copiesWanted(nodes: number): number {
   return Math.floor(nodes / 2);
 }

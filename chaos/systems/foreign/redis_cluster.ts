@@ -1,5 +1,6 @@
-// Redis or Valkey as a cluster: as many shards as there are nodes. Each node runs the master of one and the replica of the
-// next, so that it can be lost. `redis-cluster-sync` acknowledges a write once the shard's replica has it, by WAIT.
+// Redis or Valkey Cluster as a system under test, with one shard per node. Each node runs the
+// master of one shard and the replica of the next, so any one node may fail. `redis-cluster-sync`
+// uses WAIT to acknowledge a write only after the replica has it.
 
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
@@ -11,13 +12,13 @@ import type { Foreign } from "./foreign.ts";
 import { ask, clockOf, isLinked, redisObstacle, redisVersions, twoServers } from "./redis.ts";
 
 const SLOTS = 16_384;
-/** After it a master that is out of reach is replaced, and one that is cut off refuses clients. */
+/** Time after which an unreachable master is failed over and an isolated master rejects clients. */
 const NODE_TIMEOUT_MS = 1000;
 const FORMED_TIMEOUT_MS = 40_000;
 
-/** One server of the cluster. */
+/** One Redis server process. */
 interface Server {
-  /** The node that it runs on. */
+  /** Name of the node that the server runs on. */
   readonly node: string;
   readonly host: string;
   readonly port: number;
@@ -26,12 +27,12 @@ interface Server {
   readonly isMaster: boolean;
 }
 
-/** What a server calls itself: 40 hexadecimal digits. */
+/** Returns the server's cluster node ID, 40 hexadecimal digits. */
 function idOf({ shard, isMaster }: Server): string {
   return createHash("sha1").update(`${shard} ${isMaster}`).digest("hex");
 }
 
-/** Two servers of each node: first the masters, one a node, then the replicas. */
+/** Returns two servers per node: all masters, followed by all replicas. */
 function serversOf({ places }: Layout): Server[] {
   const ports = freePorts(4 * places.length);
   return [true, false].flatMap((isMaster) =>
@@ -46,7 +47,7 @@ function serversOf({ places }: Layout): Server[] {
   );
 }
 
-/** The cluster as `own` knows it from the start, in the words of the file that it keeps. */
+/** Returns the initial `nodes.conf` of `own`, which describes the fully formed cluster. */
 function nodesFile(own: Server, servers: readonly Server[]): string {
   const masters = servers.filter(({ isMaster }) => isMaster);
   const bound = (shard: number) => Math.floor(shard * SLOTS / masters.length);
@@ -61,7 +62,9 @@ function nodesFile(own: Server, servers: readonly Server[]): string {
   return `${lines.join("")}vars currentEpoch ${masters.length} lastVoteEpoch 0\n`;
 }
 
-/** Written once: servers keep there what they learn. */
+/**
+ * Writes a server's configuration on its first start only, because the server updates the files.
+ */
 function writeConfiguration(own: Server, servers: readonly Server[], dir: string): string {
   const path = `${dir}/server.conf`;
   if (existsSync(path)) return path;
@@ -77,7 +80,10 @@ function writeConfiguration(own: Server, servers: readonly Server[], dir: string
   return path;
 }
 
-/** Who leads each shard, as `CLUSTER NODES` tells it: a shard is known by its first slot. */
+/**
+ * Parses `CLUSTER NODES` output into the leader of each shard. Shards are named by their first
+ * slot.
+ */
 export function shardsIn(
   text: string,
   nodeAt: (address: string) => string | undefined,
@@ -119,7 +125,7 @@ export function redisCluster(isSync: boolean): Foreign {
           const text = await ask(addressOf(on(name)[0]!), "CLUSTER", "NODES") as string;
           return shardsIn(text, nodeAt);
         },
-        /** Before a replica has its master's data, a failover is none. */
+        /** Waits for the initial sync, without which a replica cannot take over. */
         examine: ({ name }) =>
           until(`${name}'s servers are linked`, FORMED_TIMEOUT_MS, async () => {
             const linked = await Promise.all(on(name).map((one) => isLinked(addressOf(one))));

@@ -1,5 +1,6 @@
-// Redis or Valkey with sentinels: a server and a sentinel on each node, replication as it comes, and clients that ask the
-// sentinel of their node for the master. `redis-sentinel-sync` acknowledges a write once a majority has it, by WAIT.
+// Redis or Valkey with Sentinel as a system under test. Each node runs a server and a sentinel, and
+// clients discover the master through their node's sentinel. Replication is asynchronous, but
+// `redis-sentinel-sync` uses WAIT to acknowledge a write only after a majority has it.
 
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import type { PartitionStatus } from "../../types.ts";
@@ -16,11 +17,14 @@ import {
   twoServers,
 } from "./redis.ts";
 
-/** The name by which sentinels know the master. */
+/** Name of the monitored master. */
 const MASTER = "chaos";
 const FORMED_TIMEOUT_MS = 40_000;
 
-/** Written once: the server and the sentinel keep there what they learn. */
+/**
+ * Writes a node's configuration on its first start only, because Redis and Sentinel update the
+ * files.
+ */
 function writeConfigurations(place: Place, { places }: Layout): void {
   const { dataDir } = place;
   if (existsSync(`${dataDir}/server.conf`)) return;
@@ -45,7 +49,7 @@ function writeConfigurations(place: Place, { places }: Layout): void {
       `sentinel monitor ${MASTER} ${master.host} ${master.port} ${majority}`,
       `sentinel down-after-milliseconds ${MASTER} 700`,
       `sentinel failover-timeout ${MASTER} 3000`,
-      // By itself it asks the master for its replicas every ten seconds.
+      // List the replicas explicitly, because Sentinel discovers them only every ten seconds.
       ...places.slice(1).map(({ http }) => split(http)).map((replica) =>
         `sentinel known-replica ${MASTER} ${replica.host} ${replica.port}`
       ),
@@ -53,7 +57,7 @@ function writeConfigurations(place: Place, { places }: Layout): void {
   );
 }
 
-/** What a node's sentinel says of the master. */
+/** Returns the fields of `SENTINEL MASTER` from a node's sentinel. */
 async function masterAt({ peerListen }: Place): Promise<ReadonlyMap<string, string>> {
   const words = await ask(peerListen, "SENTINEL", "MASTER", MASTER) as string[];
   return new Map(words.flatMap((name, i) => i % 2 === 0 ? [[name, words[i + 1] ?? ""]] : []));
@@ -86,7 +90,7 @@ export function redisSentinel(isSync: boolean): Foreign {
         return twoServers(`${dataDir}/server.conf`, `${dataDir}/sentinel.conf`, "--sentinel");
       },
       status,
-      /** Without the other sentinels it can't replace a master, and without the master's data a replica is none. */
+      /** Waits for sentinel discovery and the initial sync, which a failover requires. */
       examine: (place) =>
         until(`${place.name} knows the others`, FORMED_TIMEOUT_MS, async () => {
           const master = await masterAt(place).catch(() => undefined);

@@ -1,31 +1,31 @@
-// Servers that speak the Redis protocol as a store behind the clients' API, by way of a client that people use. What a
-// server leaves undecided stays undecided; nothing is sent twice.
+// Implements the gateway's `Store` on the Redis protocol, using ioredis. Commands that may have
+// been executed are never resent, and indeterminate failures are reported as such.
 
 import { Cluster, Redis, type RedisOptions } from "ioredis";
 import { type Operation, type Queues, type Result, type Store, StoreError } from "../key_api.ts";
 import { split } from "../places.ts";
 
-/** Where the servers are, and what a write waits for. */
+/** Connection and replication settings of a store. */
 export interface RedisTarget {
-  /** HOST:PORT of a server, of sentinels, or of some servers of a cluster. */
+  /** HOST:PORT addresses of the sentinels or of some cluster servers. */
   readonly servers: readonly string[];
-  /** The name by which the sentinels know the master. */
+  /** Name of the master that the sentinels monitor. */
   readonly name?: string;
-  /** Replicas that must have a write before it counts. */
+  /** Number of replicas that must confirm a write. */
   readonly copies: number;
 }
 
 const COMMAND_TIMEOUT_MS = 5000;
-/** Within it the replicas have a write, or its fate is unknown. */
+/** Timeout of WAIT. A write that is not confirmed in time is indeterminate. */
 const COPIES_TIMEOUT_MS = 1000;
 const SLOTS_REFRESH_MS = 500;
-/** Codes that say that a command was not carried out and never will be. */
+/** Error prefixes that mean the command was definitely not executed. */
 const REFUSED =
   /^(?:TRYAGAIN|CLUSTERDOWN|MISCONF|OOM|LOADING|READONLY|NOREPLICAS|MASTERDOWN|MOVED|ASK) /;
 
 const OPTIONS: RedisOptions = {
   commandTimeout: COMMAND_TIMEOUT_MS,
-  // A command that was on its way when the connection broke is the checker's to judge.
+  // A command in flight on a broken connection is indeterminate and must not be resent.
   autoResendUnfulfilledCommands: false,
   maxRetriesPerRequest: 0,
 };
@@ -34,7 +34,7 @@ function commandOf(operation: Operation): [string, ...string[]] {
   if (operation.op === "get") return ["get", operation.key];
   if (operation.op === "delete") return ["del", operation.key];
   const lease = operation.ttlMs === undefined ? [] : ["PX", String(operation.ttlMs)];
-  // What was there before says whether the key is new.
+  // The GET option returns the old value, which shows whether the key is new.
   return ["set", operation.key, operation.text, ...lease, "GET"];
 }
 
@@ -44,31 +44,31 @@ function resultOf({ op }: Operation, reply: unknown): Result {
   return { op, found: reply === null ? undefined : { text: String(reply) } };
 }
 
-/** One server, by HOST:PORT. */
+/** Returns a store for a single server, given as HOST:PORT. */
 export function redisStore(server: string): Store {
   return storeOf(single(split(server)), 0);
 }
 
-/** The master that sentinels name. */
+/** Returns a store that follows the master through the sentinels. */
 export function sentinelStore({ servers, name, copies }: RedisTarget): Store {
   const client = single({
     sentinels: servers.map(split),
     name: name!,
     sentinelRetryStrategy: () => 100,
-    // It has become a replica: another one is master.
+    // READONLY means that the server was demoted, so look up the master again.
     reconnectOnError: ({ message }) => message.startsWith("READONLY"),
   });
   return storeOf(client, copies);
 }
 
-/** The cluster that `servers` belong to. */
+/** Returns a store for the cluster that `servers` belong to. */
 export function clusterStore({ servers, copies }: RedisTarget): Store {
   const client = new Cluster(servers.map(split), {
     redisOptions: OPTIONS,
     enableOfflineQueue: false,
     clusterRetryStrategy: () => 100,
     slotsRefreshInterval: SLOTS_REFRESH_MS,
-    // Anything but a redirection is for the checker: a command whose connection broke may have been carried out.
+    // Follow only redirections. A command whose connection broke may have been executed.
     ...{ retryDelayOnFailover: 0, retryDelayOnClusterDown: 0, retryDelayOnTryAgain: 0 },
   });
   return storeOf(client, copies);
@@ -84,7 +84,7 @@ function single(where: RedisOptions): Redis {
 }
 
 function storeOf(client: Redis | Cluster, copies: number): Store {
-  client.on("error", () => {}); // each command tells of its own
+  client.on("error", () => {}); // each command reports its own error
   const call = async (command: string, ...args: string[]): Promise<unknown> => {
     if (copies === 0 || command === "get") return await client.call(command, ...args);
     const wait = ["wait", copies, COPIES_TIMEOUT_MS];
@@ -115,7 +115,7 @@ function storeOf(client: Redis | Cluster, copies: number): Store {
         throw new StoreError("Redis has no such transactions");
       }
       const reply = await attempt(...commandOf(operation!), ...mustBeNew ? ["NX"] : []);
-      // What was there is still there.
+      // NX left the existing value in place.
       if (mustBeNew && reply !== null) return { succeeded: false, results: [] };
       return { succeeded: true, results: [resultOf(operation!, reply)] };
     },
@@ -125,7 +125,10 @@ function storeOf(client: Redis | Cluster, copies: number): Store {
 const GROUP = "workers";
 const ALL = "1000000";
 
-/** Queues by what they are called: a list whose jobs go over to another one, or a stream that a group shares. */
+/**
+ * Implements queues. Names that start with "stream" use a stream with a consumer group. Other names
+ * use a list, with LMOVE to a second list of taken jobs.
+ */
 function queuesOf(attempt: (command: string, ...args: string[]) => Promise<unknown>): Queues {
   const keyOf = (queue: string) => `{${queue}}`;
   const takenFrom = (queue: string) => `{${queue}}taken`;
@@ -147,7 +150,7 @@ function queuesOf(attempt: (command: string, ...args: string[]) => Promise<unkno
       }
       const found = await readNew(queue).catch(async (error: Error) => {
         if (!error.message.startsWith("NOGROUP")) throw error;
-        // Whoever is first makes it.
+        // The first consumer creates the group.
         await attempt("xgroup", "create", keyOf(queue), GROUP, "0", "mkstream").catch(() => {});
         return null;
       }) as [string, [string, string[]][]][] | null;

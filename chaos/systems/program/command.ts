@@ -1,5 +1,5 @@
-// What `--system cmd:…` says, as a kind of system: a command line with places to fill in, the path that answers once a
-// node serves, the path that tells who leads.
+// Implements `--system cmd:…`: a user's program as a system under test, defined by a command line
+// with placeholders and by optional readiness and leader endpoints.
 
 import { existsSync, statSync } from "node:fs";
 import { resolve } from "node:path";
@@ -12,13 +12,15 @@ import { Reaping } from "./reaping.ts";
 import { CommandLineError, type CommandWords, commandWords } from "./words.ts";
 import { TRAITS } from "../traits.ts";
 
-/** A program as the command line of the bench gives it. */
+/** A user's program, as given on the runner's command line. */
 export interface ProgramOptions {
-  /** With {port}, {data} and the like. */
+  /** Command line, with placeholders such as `{port}` and `{data}`. */
   readonly command: string;
-  /** Answers 2xx once a node serves. Default: any answer of `/` will do. */
+  /**
+   * HTTP path that returns 2xx when a node is ready. Default: any response from `/` means ready.
+   */
   readonly ready?: string;
-  /** Tells who leads. */
+  /** HTTP path that reports the leader. */
   readonly leader?: string;
 }
 
@@ -26,7 +28,7 @@ export const COMMAND_PREFIX = "cmd:";
 const ASK_TIMEOUT_MS = 1000;
 const ANSWER_CHARACTERS_MAX = 200;
 
-/** Everything that can be filled in. */
+/** Placeholders and the functions that expand them. */
 const PLACEHOLDERS = {
   port: ({ http }: Place) => portOf(http),
   host: ({ http }: Place) => http.slice(0, http.lastIndexOf(":")),
@@ -45,21 +47,21 @@ function portOf(address: string): string {
   return address.slice(address.lastIndexOf(":") + 1);
 }
 
-/** The other nodes, each by the address that the link from this one leads through. */
+/** Returns the other nodes with the addresses by which this node reaches them. */
 function peersOf({ name }: Place, layout: Layout): [name: string, address: string][] {
   return layout.places.filter((other) => other.name !== name)
     .map((other) => [other.name, layout.dialAddress(name, other.name)]);
 }
 
-/** Where the user is: `deno task` itself goes to the repository's root. */
+/** Returns the user's working directory, which `deno task` changes to the repository root. */
 export function userFolder(): string {
   return Deno.env.get("INIT_CWD") ?? Deno.cwd();
 }
 
 /**
- * The words of a program's command line, the places not filled in yet.
+ * Splits and validates a program's command line, leaving the placeholders unexpanded.
  *
- * @throws CommandLineError saying what is wrong with it
+ * @throws CommandLineError if the command line is invalid
  */
 export function programWords(command: string, wantsPort: boolean): CommandWords {
   const parsed = commandWords(command, (name) => Deno.env.get(name));
@@ -78,7 +80,7 @@ export function programWords(command: string, wantsPort: boolean): CommandWords 
   return parsed;
 }
 
-/** The program's file, where the user's shell would find it. */
+/** Resolves a program name to an executable file, as the user's shell would. */
 export function programFile(word: string, folder: string): string {
   const candidates = word.includes("/")
     ? [resolve(folder, word)]
@@ -95,11 +97,11 @@ export function programFile(word: string, folder: string): string {
       `Cannot run ${word}: it is not executable (chmod +x, or name its interpreter first)`,
     );
   }
-  // By its path from where the user is, as a shell would: some programs look at their own name.
+  // Keep the path as given, like a shell, because some programs inspect their own name.
   return word.includes("/") ? resolve(folder, word) : found;
 }
 
-/** The command of one node. */
+/** Returns the command of one node, with the placeholders expanded. */
 export function programCommand(words: CommandWords, place: Place, layout: Layout): Command {
   const fill = (text: string) =>
     text.replace(
@@ -116,7 +118,7 @@ export function programCommand(words: CommandWords, place: Place, layout: Layout
   };
 }
 
-/** What links such a system has: they lead to the clients' port, unless it has one for its nodes. */
+/** Returns the link shape: peers connect to the HTTP port unless the command uses `{peer-port}`. */
 export function programLinks({ command }: ProgramOptions): LinkShape {
   return { peersByHttp: !command.includes("{peer-port}") };
 }
@@ -144,7 +146,9 @@ export function program(options: ProgramOptions): SystemKind {
   };
 }
 
-/** The leaders, by what the nodes say. They need not have terms: then each leader that is new begins one. */
+/**
+ * Tracks the leader that the nodes report. If they report no terms, each new leader starts a term.
+ */
 class Leaders {
   readonly #path: string | undefined;
   readonly #said = new Map<string, string | undefined>();
@@ -155,7 +159,7 @@ class Leaders {
     this.#path = path;
   }
 
-  /** @throws ContractError if the path is not there, or its answer says nothing of leaders */
+  /** Checks the leader endpoint. Throws `ContractError` on a 404 or an unparsable response. */
   async examine(place: Place, layout: Layout): Promise<void> {
     if (this.#path === undefined) return;
     const response = await fetch(`http://${place.http}${this.#path}`, {
@@ -180,7 +184,7 @@ class Leaders {
   }
 
   #status(node: string, leader: string | undefined, term: number | undefined): PartitionStatus {
-    // A node that repeats what it said is no news: it may be the only one that has not heard.
+    // Ignore a repeated report, because the node may not have learned of the new leader yet.
     const isNews = leader !== undefined && this.#said.get(node) !== leader;
     this.#said.set(node, leader);
     if (term !== undefined) return { partition: "1", term, leader };
@@ -192,24 +196,25 @@ class Leaders {
   }
 }
 
-/** What an answer of the leader's path says. */
+/** Parsed response of the leader endpoint. */
 export interface LeaderAnswer {
   readonly leader: string | undefined;
   readonly term?: number;
 }
 
 /**
- * Reads the answer of the leader's path: a name, an id, an address of a node, or whether it is this one; by itself or
- * as `leader` of a JSON object that may have a `term`.
+ * Parses a response of the leader endpoint: a node's name, ID or address, or a boolean for "this
+ * node". The value may stand alone or be the `leader` field of a JSON object with an optional
+ * `term`.
  *
- * @throws ContractError if it says nothing of that
+ * @throws ContractError if the response has none of these forms
  */
 export function leaderIn(text: string, place: Place, layout: Layout): LeaderAnswer {
   let said: unknown = text.trim();
   try {
     said = JSON.parse(text);
   } catch {
-    // Plain text, then.
+    // Treat the response as plain text.
   }
   const fields = typeof said === "object" && said !== null ? said as Record<string, unknown> : {};
   const told = "leader" in fields ? fields.leader : said;

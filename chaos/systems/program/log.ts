@@ -1,5 +1,5 @@
-// A program's output in a file of bounded size: its beginning, and its end. Takes whatever comes, so that no pipe ever
-// fills up and stops the program.
+// Size-limited log file that keeps the head and the tail of a program's output. It always accepts
+// more output, so that the program never blocks on a full pipe.
 
 import { closeSync, openSync, writeSync } from "node:fs";
 
@@ -14,7 +14,7 @@ export class BoundedLog {
   readonly #file: number;
   #written = 0;
   #total = 0;
-  /** The latest pieces, written or not. */
+  /** The most recent chunks, whether or not they were written to the file. */
   #recent: Uint8Array[] = [];
   #recentBytes = 0;
   #isClosed = false;
@@ -23,7 +23,10 @@ export class BoundedLog {
     this.#file = openSync(path, "a");
   }
 
-  /** What comes after the end is dropped: a pipe may still hold something when its program is gone. */
+  /**
+   * Appends output. Chunks that arrive after `close`, from a pipe that is still draining, are
+   * dropped.
+   */
   write(chunk: Uint8Array): void {
     if (this.#isClosed) return;
     this.#total += chunk.length;
@@ -37,7 +40,7 @@ export class BoundedLog {
     }
   }
 
-  /** The last line that is not empty; "" if there is none. */
+  /** The last non-empty line, or "" if there is none. */
   get lastLine(): string {
     const lines = new TextDecoder().decode(this.#latest(TAIL_BYTES_MAX)).split("\n");
     return lines.findLast((line) => line.trim() !== "")?.trim() ?? "";
@@ -53,7 +56,7 @@ export class BoundedLog {
     return whole.subarray(Math.max(0, whole.length - bytes));
   }
 
-  /** Writes the end of what was too much. */
+  /** Appends the tail of any output that exceeded the limit, and closes the file. */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;

@@ -1,5 +1,5 @@
-// One node of the user's program: the process that the command line starts and all that it starts itself, treated as
-// one. Its output goes into a log of bounded size; its standard input stays open while the bench lives.
+// Implements `NodeControl` for a user's program, treating the root process and all its descendants
+// as one node. Output goes to a `BoundedLog`, and stdin stays open while the runner is alive.
 
 import { type ChildProcess, spawn } from "node:child_process";
 import process from "node:process";
@@ -8,14 +8,14 @@ import type { Command, NodeControl } from "../node_process.ts";
 import { BoundedLog } from "./log.ts";
 import { MARK, ProcessTree } from "./tree.ts";
 
-/** For a loaded machine; the kernel stops a process within microseconds. */
+/** Timeout for SIGSTOP to take effect. It is generous to allow for a loaded machine. */
 const PAUSE_TIMEOUT_MS = 5000;
-/** How soon the end of a program is seen whose first process went ahead. */
+/** Polling interval for the exit of a daemon whose root process has exited. */
 const POLL_MS = 200;
-/** How often it is looked for processes that the program has started: later they may hide. */
+/** Interval between scans for descendants, which become untraceable once they detach. */
 const LOOK_MS = 500;
 
-/** What a program may add to a message: the last line may be a whole dump. */
+/** Maximum length of the log line that is quoted as the exit reason. */
 const REASON_CHARACTERS_MAX = 300;
 
 export class ProgramProcess implements NodeControl {
@@ -30,9 +30,9 @@ export class ProgramProcess implements NodeControl {
   #ended: Promise<number> = Promise.resolve(0);
 
   /**
-   * @param mark tells its processes from all others
-   * @param onStart told the id of each first process
-   * @param onOwnEnd called when it ends without having been asked to; -1 if a signal ended it
+   * @param mark environment marker that identifies this node's processes
+   * @param onStart called with the PID of each root process
+   * @param onOwnEnd called with the exit code (-1 for a signal) on an unexpected exit
    */
   constructor(
     logFile: string,
@@ -55,7 +55,7 @@ export class ProgramProcess implements NodeControl {
     return this.#log.lastLine.slice(0, REASON_CHARACTERS_MAX);
   }
 
-  /** The first process; its standard streams are the caller's to use before the next turn of the loop. */
+  /** The root process. Its standard streams must be claimed before the next event loop turn. */
   protected get child(): ChildProcess | undefined {
     return this.#child;
   }
@@ -69,7 +69,7 @@ export class ProgramProcess implements NodeControl {
     const child = spawn(program, args, {
       detached: true,
       ...(folder === undefined ? {} : { cwd: folder }),
-      // A program that is killed would take what it had printed with it.
+      // Disable Python's output buffering, because a kill would lose the buffer.
       env: { ...process.env, NO_COLOR: "1", PYTHONUNBUFFERED: "1", ...env, [MARK]: this.#mark },
       stdio: ["pipe", "pipe", "pipe"],
     });
@@ -98,7 +98,7 @@ export class ProgramProcess implements NodeControl {
     });
   }
 
-  /** Takes the program's output. */
+  /** Connects the program's output to the log. */
   protected listen(child: ChildProcess): void {
     for (const stream of [child.stdout!, child.stderr!]) {
       stream.on("data", (chunk: Uint8Array) => this.#log.write(chunk));
@@ -107,8 +107,8 @@ export class ProgramProcess implements NodeControl {
   }
 
   /**
-   * A program may go on after its first process: as a daemon, if that ended well. What a process leaves that failed or
-   * was killed is no node any more, and goes.
+   * Handles the exit of the root process. After exit code 0 the program may have daemonized, so
+   * this waits for its descendants. After a failure, the remaining descendants are killed.
    */
   async #outlived(code: number): Promise<number> {
     while (code === 0 && !this.#asked && this.#tree.alive) {
@@ -138,7 +138,7 @@ export class ProgramProcess implements NodeControl {
 
   async pause(): Promise<void> {
     if (this.#child === undefined) return;
-    // What a process has forked just before it was stopped comes with the next round.
+    // Signal in every round, to catch children that were forked just before the parent stopped.
     await until("the program is stopped", PAUSE_TIMEOUT_MS, () => {
       this.#tree.signal("SIGSTOP");
       return this.#tree.stopped;
@@ -149,7 +149,7 @@ export class ProgramProcess implements NodeControl {
     this.#tree.signal("SIGCONT");
   }
 
-  /** Called once, after the last end. */
+  /** Stops scanning and closes the log. Called once, after the final exit. */
   close(): void {
     clearInterval(this.#looking);
     this.#log.close();

@@ -1,10 +1,11 @@
-// Outlives the bench by a moment: when its standard input ends, however the bench ended, it kills what its
-// programs have left. Argument: the mark. Each line of the input is the id of a process that leads a group.
+// Entry point of the reaper, a watchdog process that kills leftover node processes when its stdin
+// closes, even if the runner crashed. Its argument is the environment marker, and each input line
+// is the PID of a process group leader.
 
 import { TextLineStream } from "@std/streams";
 import { ProcessTree } from "./tree.ts";
 
-/** A program that is gone may have left others behind by then: it is looked at as long as the bench lives. */
+/** Interval between scans. Descendants must be found before their parents exit. */
 const LOOK_MS = 500;
 
 const tree = new ProcessTree(Deno.args[0]!);

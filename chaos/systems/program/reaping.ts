@@ -1,4 +1,5 @@
-// The bench's side of the reaper: started before the first program, told of each, gone with the last.
+// Client for the reaper process (`reaper.ts`). It starts the reaper on first use and registers
+// every node's root process with it.
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { denoCommand, localPath } from "../deno_command.ts";
@@ -6,7 +7,7 @@ import type { Place } from "../places.ts";
 import { ProgramProcess } from "./process.ts";
 
 const SCRIPT = localPath("./reaper.ts", import.meta.url);
-/** Nothing less lets it look at environments. */
+/** Deno requires all permissions for reading `/proc/PID/environ`. */
 const PERMISSIONS = ["--allow-all"];
 
 export class Reaping {
@@ -14,13 +15,13 @@ export class Reaping {
   #child: ChildProcess | undefined;
   #ended: Promise<unknown> | undefined;
 
-  /** `pid` leads a group of processes that must not outlive the bench. */
+  /** Registers a process group leader whose processes must not outlive the runner. */
   watch(pid: number): void {
     this.#child ??= this.#start();
     this.#child.stdin!.write(`${pid}\n`);
   }
 
-  /** What holds a node with all that it starts; `onOwnEnd` as in {@linkcode ProgramProcess}. */
+  /** Creates a {@linkcode ProgramProcess} whose processes are registered with the reaper. */
   process({ name, logFile }: Place, onOwnEnd: (code: number) => void): ProgramProcess {
     const mark = `${this.mark}.${name}.`;
     return new ProgramProcess(logFile, mark, (pid) => this.watch(pid), onOwnEnd);
@@ -28,14 +29,14 @@ export class Reaping {
 
   #start(): ChildProcess {
     const { program, args } = denoCommand(PERMISSIONS, SCRIPT, [this.mark]);
-    // In a session of its own: what ends the bench from a terminal must not end this.
+    // Start a new session, so that terminal signals to the runner do not reach the reaper.
     const child = spawn(program, args, { detached: true, stdio: ["pipe", "ignore", "inherit"] });
     child.stdin!.on("error", () => {});
     this.#ended = new Promise((resolve) => child.on("exit", resolve).on("error", resolve));
     return child;
   }
 
-  /** Resolves when it has ended, and with it everything that carried the mark. */
+  /** Closes the reaper's stdin and waits until it has killed all marked processes and exited. */
   async close(): Promise<void> {
     this.#child?.stdin?.end();
     await this.#ended;

@@ -1,16 +1,18 @@
-// Every process of a program that the bench did not write. It may fork, leave its group, close every handle and write a
-// title over its environment, as PostgreSQL and Valkey do. So a process belongs to it that was started with its mark in
-// the environment, or by one that belongs to it, or in the session of one; and what once belonged to it still does. Where
-// the system does not show processes (anything but Linux), its process groups have to do.
+// Tracks all processes of a third-party program by scanning `/proc`.
+//
+// A program may fork, leave its process group and overwrite its environment with a process title,
+// as PostgreSQL and Valkey do. A process therefore belongs to the program if it has the marker in
+// its environment, has a parent that belongs to the program, is in a root process's session, or
+// belonged at an earlier scan. Without `/proc`, only the root process groups are tracked.
 
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import process from "node:process";
 
-/** Name of the variable that marks a process. */
+/** Name of the environment variable that marks a program's processes. */
 export const MARK = "PONTOON_CHAOS_MARK";
 
 const SHOWS_PROCESSES = existsSync("/proc/self/environ");
-/** Rounds of killing: a program that forks faster than this is given up on, and named. */
+/** Maximum number of kill rounds, in case a program forks faster than it is killed. */
 const ROUNDS_MAX = 100;
 const ROUND_MS = 20;
 
@@ -19,7 +21,7 @@ interface Seen {
   readonly parent: number;
   readonly session: number;
   readonly state: string;
-  /** Since the system's start; tells a process from a later one of the same number. */
+  /** Start time since boot, which distinguishes processes that reuse a PID. */
   readonly startedAt: string;
   readonly environment: string;
 }
@@ -38,7 +40,7 @@ function seen(pid: string): Seen | undefined {
       environment: readFileSync(`/proc/${pid}/environ`, "latin1"),
     };
   } catch {
-    // It has just ended.
+    // The process has just exited.
     return undefined;
   }
 }
@@ -54,30 +56,30 @@ function signalled(pid: number, signal: NodeJS.Signals | 0): boolean {
     process.kill(pid, signal);
     return true;
   } catch {
-    // It has just ended by itself.
+    // The process has just exited.
     return false;
   }
 }
 
-/** The processes of one program. Those that hide are found as long as it is looked at now and then. */
+/** The processes of one program. Call `look` periodically to keep track of those that detach. */
 export class ProcessTree {
   readonly #mark: string;
-  /** First processes; each leads a session, and a group, of its own. */
+  /** Root processes. Each is the leader of a session and of a process group. */
   readonly #leaders = new Set<number>();
-  /** By number, when each process started that belongs here. */
+  /** Start times of the known processes, by PID. */
   #known = new Map<number, string>();
 
-  /** @param mark what the values of their variable {@linkcode MARK} begin with */
+  /** @param mark prefix of the {@linkcode MARK} value in the program's environment */
   constructor(mark: string) {
     this.#mark = `${MARK}=${mark}`;
   }
 
-  /** A first process, started just now. */
+  /** Adds a newly started root process. */
   add(leader: number): void {
     this.#leaders.add(leader);
   }
 
-  /** Looks for what has been started since. */
+  /** Rescans and returns the program's live processes. */
   look(): readonly { readonly pid: number; readonly state: string }[] {
     if (!SHOWS_PROCESSES) {
       return [...this.#leaders].map((pid) => ({ pid: -pid, state: "" }))
@@ -108,7 +110,10 @@ export class ProcessTree {
     for (const { pid } of this.look()) signalled(pid, signal);
   }
 
-  /** SIGKILL until nothing is left; rejects, naming what is, if that takes too long. */
+  /**
+   * Sends SIGKILL until no process is left. Rejects with the surviving PIDs after `ROUNDS_MAX`
+   * rounds.
+   */
   async kill(): Promise<void> {
     for (let round = 0; round < ROUNDS_MAX; round++) {
       this.signal("SIGKILL");
@@ -118,7 +123,7 @@ export class ProcessTree {
     throw new Error(`Cannot end the processes ${this.look().map(({ pid }) => pid).join(", ")}`);
   }
 
-  /** Whether the kernel says of each that it is stopped. */
+  /** True if the kernel reports every process as stopped. */
   get stopped(): boolean {
     return this.look().every(({ pid, state }) => pid < 0 || "TtX".includes(state));
   }

@@ -1,14 +1,15 @@
-// Splits a command line into words as a shell does: quotes, backslashes, leading NAME=value, $NAME and ~. There is no
-// shell: what would need one is refused by name, never passed on as text. Source: POSIX.1-2017, Shell 2.2 and 2.6.
+// Shell-style word splitting (POSIX.1-2017, Shell Command Language 2.2 and 2.6), with quotes,
+// backslashes, leading `NAME=value`, `$NAME` and `~`. No shell is run, so unquoted operators and
+// globs are rejected.
 
-/** A command line that can't be run as it stands. */
+/** A command line that cannot be run. */
 export class CommandLineError extends Error {
   override name = "CommandLineError";
 }
 
 export interface CommandWords {
   readonly env: Readonly<Record<string, string>>;
-  /** The program, then its arguments; never empty. */
+  /** The program, followed by its arguments. Never empty. */
   readonly words: readonly string[];
 }
 
@@ -57,7 +58,7 @@ class Splitter {
     this.#word = undefined;
   }
 
-  /** What stands up to the next `quote`; ends on it. */
+  /** Returns the text up to the closing `quote` and leaves the cursor on that quote. */
   #until(quote: string): string {
     const end = this.#text.indexOf(quote, this.#at + 1);
     if (end < 0) throw new CommandLineError(`a ${quote} is not closed: ${this.#text}`);
@@ -80,7 +81,10 @@ class Splitter {
     }
   }
 
-  /** A variable's value is text: it is not split again. Ends on the last character of its name. */
+  /**
+   * Expands a variable without splitting its value. Leaves the cursor on the reference's last
+   * character.
+   */
   #expand(): void {
     const found = VARIABLE.exec(this.#text.slice(this.#at));
     if (found === null) return this.#add("$");
@@ -99,7 +103,9 @@ class Splitter {
 }
 
 /**
- * @param variable the environment
+ * Splits a command line into environment assignments and arguments.
+ *
+ * @param variable looks up an environment variable
  * @throws CommandLineError
  */
 export function commandWords(

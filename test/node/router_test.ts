@@ -2,7 +2,11 @@
 
 import { assert, assertEquals } from "@std/assert";
 import type { Clock } from "../../src/platform/ports.ts";
-import { encodeReadAnswer, encodeWriteAnswer } from "../../src/node/forward.ts";
+import {
+  encodeChangesAnswer,
+  encodeReadAnswer,
+  encodeWriteAnswer,
+} from "../../src/node/forward.ts";
 import { NOT_LEADER } from "../../src/node/failure.ts";
 import type { Route } from "../../src/node/routing/leader_table.ts";
 import { RECORD } from "../../src/node/routing/reads.ts";
@@ -101,6 +105,28 @@ Deno.test("no later refusal unsays that an attempt may have had an effect", asyn
   const { router } = routed(() => REMOTE, [LOST, answered(full)]);
   const answer = await router.write(1, ENVELOPE, true, OPTIONS);
   assertEquals(!answer.ok && [answer.code, answer.outcome], ["timeout", "unknown"]);
+});
+
+const TABLE_FULL = {
+  ...DONE,
+  applied: { ...DONE.applied, result: { kind: "idempotency-table-full" } },
+};
+
+Deno.test("a full idempotency table is reported as unknown after a lost attempt", async () => {
+  const full = answered(encodeWriteAnswer(TABLE_FULL));
+  const first = routed(() => REMOTE, [NOT_SENT, full]);
+  assertEquals(await first.router.write(1, ENVELOPE, true, OPTIONS), TABLE_FULL);
+  const retried = routed(() => REMOTE, [LOST, full]);
+  assertEquals((await retried.router.write(1, ENVELOPE, true, OPTIONS)).outcome, "unknown");
+});
+
+Deno.test("rejected members of a resent batch are reported as unknown", async () => {
+  const members = [DONE, NOT_LEADER, TABLE_FULL];
+  const body = encodeChangesAnswer({ ok: true, count: 3, at: (index) => members[index] });
+  const { router } = routed(() => REMOTE, [LOST, answered(body)]);
+  const answer = await router.writeMany(1, ENVELOPE, 3, true, OPTIONS);
+  assertEquals(answer.at(0), DONE);
+  assertEquals([answer.at(1).outcome, answer.at(2).outcome], ["unknown", "unknown"]);
 });
 
 Deno.test("a write that found no leader in time had no effect", async () => {

@@ -2,9 +2,10 @@
 // the leader is elsewhere.
 
 import type { PartitionId } from "../../base/ids.ts";
-import { unreadable } from "../failure.ts";
+import { failure, unreadable } from "../failure.ts";
 import { decodeChangesAnswer, decodeWriteAnswer, encodeRequest, RequestKind } from "../forward.ts";
 import type { DataPartition } from "../hosting/data_partition.ts";
+import type { RequestOutcome } from "../request_outcome.ts";
 import type { ChangesAnswer, Failure, WriteAnswer } from "../service.ts";
 import type { ReadKind } from "./reads.ts";
 
@@ -25,6 +26,24 @@ export interface Operation<Answer> {
   readonly isPrompt?: boolean;
   /** Whether an unknown fate matters to the client (writes), or nothing can have happened (reads). */
   readonly changes: boolean;
+  /**
+   * Passes the rejections inside a successful response through `outcome`. Called only after an
+   * attempt of unknown outcome.
+   */
+  report?(answer: Answer, outcome: RequestOutcome): Answer | Failure;
+}
+
+/**
+ * Returns what to report for a write. A full idempotency table rejects one attempt without recording
+ * the rejection, so an earlier attempt of unknown outcome can still be applied afterwards.
+ */
+function reportWrite(
+  answer: WriteAnswer | Failure,
+  outcome: RequestOutcome,
+): WriteAnswer | Failure {
+  if (!answer.ok) return outcome.report(answer);
+  if (answer.applied.result.kind !== "idempotency-table-full") return answer;
+  return outcome.report(failure("idempotency-table-full", "none", "the idempotency table is full"));
 }
 
 export class WriteOperation implements Operation<WriteAnswer> {
@@ -56,6 +75,10 @@ export class WriteOperation implements Operation<WriteAnswer> {
   decode(bytes: Uint8Array): WriteAnswer | Failure {
     return decodeWriteAnswer(bytes);
   }
+
+  report(answer: WriteAnswer, outcome: RequestOutcome): WriteAnswer | Failure {
+    return reportWrite(answer, outcome);
+  }
 }
 
 /** Changes that travel to the leader together; there each has its own outcome. */
@@ -84,6 +107,10 @@ export class ChangesOperation implements Operation<ChangesAnswer> {
   decode(bytes: Uint8Array): ChangesAnswer | Failure {
     const answer = decodeChangesAnswer(bytes);
     return answer.ok && answer.count !== this.count ? unreadable() : answer;
+  }
+
+  report(answer: ChangesAnswer, outcome: RequestOutcome): ChangesAnswer {
+    return { ok: true, count: answer.count, at: (index) => reportWrite(answer.at(index), outcome) };
   }
 }
 

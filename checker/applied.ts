@@ -1,5 +1,6 @@
-// For systems that promise their applied positions to be a valid order: then a history that is linearizable in
-// some other order only is a violation too.
+// Checks that a system's own log order is a linearization. Use it for systems that report the log
+// position at which each operation was applied. A history that is linearizable only in some other
+// order then counts as a violation.
 
 import { check, type CheckOptions, judgeable } from "./check.ts";
 import type { Operation, PartitionKey } from "./history/types.ts";
@@ -9,10 +10,11 @@ import { describeOperation } from "./verdict/explain.ts";
 import type { Counterexample, Verdict } from "./verdict/types.ts";
 
 /**
- * Judges whether the order of `applied` is a linearization, operations of unknown outcome put in where they
- * are needed. Partitions in which some response carries no position are checked without it.
+ * Checks whether the order given by `applied` is a linearization. Operations of unknown outcome are
+ * inserted where needed. A partition in which some response has no position gets an ordinary
+ * linearizability check.
  *
- * @throws HistoryError as `check` does.
+ * @throws HistoryError in the same cases as `check`.
  */
 export function checkApplied(
   recorded: readonly Operation[],
@@ -38,14 +40,16 @@ export function checkApplied(
         ? plain
         : contradiction(plain, model, history, key, ids[result.first]!, ids[result.second]!);
     }
-    // Positions order one key; on that scale a process's calls on different keys may seem to overlap, so
-    // each key sees processes of its own. The history as it came has been looked at already.
+    // Applied positions order the operations of one key only, so after rescaling, a process's calls
+    // on different keys may appear to overlap. Each key therefore gets separate process IDs. The
+    // original history has already been validated.
     result.forEach((operation, i) => {
       bound[ids[i]!] = { ...operation, process: `${operation.process} (${String(key)})` };
     });
   }
   const verdict = check(bound, model, options);
-  // An order within these bounds is one of the history as it came, too, and is found sooner: there are fewer.
+  // A linearization of the constrained history is also a linearization of the original history, and
+  // the search finds it faster because fewer orders are possible.
   if (verdict.verdict === "linearizable") return verdict;
   const plain = check(recorded, model, options);
   if (plain.verdict === "illegal") return plain;

@@ -1,5 +1,12 @@
-// The checker: splits a history into partitions, decides each by the cheapest method that is exact for it,
-// gives the hard ones turns, and proves the verdict. Synchronous; time comes in through `clock`.
+// Entry point of the linearizability checker.
+//
+// 1. Split the history into independent partitions (P-compositionality).
+// 2. Try the fast paths on each partition, smallest first, and then a short slice of search.
+// 3. Run the remaining searches round-robin, in growing slices, until they finish or a limit is
+//    reached.
+// 4. Return a linearization for each legal partition, or a counterexample.
+//
+// The checker is synchronous and reads the time only through `CheckOptions.clock`.
 
 import { HistoryError, isKnown, type Operation, type PartitionKey } from "./history/types.ts";
 import { validateOperations } from "./history/operations.ts";
@@ -34,52 +41,62 @@ export interface Progress {
 }
 
 export interface CheckOptions {
-  /** After it the verdict is `unknown`. Default: none. */
+  /** Time limit, after which the verdict is `unknown`. Default: no limit. */
   readonly timeoutMs?: number;
-  /** What all searches together may hold, in bytes, estimated. Default 1 GiB. */
+  /** Limit on the estimated total memory of all searches. Default: 1 GiB. */
   readonly memoryBytes?: number;
-  /** What all searches together may try, in transitions. Default: none. A limit that needs no clock. */
+  /** Deterministic limit on the total number of transitions tried. Default: no limit. */
   readonly stepsMax?: number;
-  /** Milliseconds from any origin. Default: performance.now. */
+  /** Clock in milliseconds since any origin. Default: `performance.now`. */
   readonly clock?: () => number;
-  /** Fast paths to leave out (for comparing them). */
+  /** Fast paths to disable, for tests and benchmarks. */
   readonly without?: readonly ("zones" | "witness" | "independence")[];
   /**
-   * Make the counterexample small: `bounded` (default) within a few times the search's own cost, `full`
-   * until nothing more can be taken away; `none` leaves the part at which the search was stuck.
+   * Effort spent on minimizing the counterexample. `bounded` (the default) spends at most four
+   * times the steps of the search, or 20 million steps if that is more. `full` continues until
+   * nothing more can be removed. `none` returns the sub-history on which the search failed.
    */
   readonly minimize?: "none" | "bounded" | "full";
-  /** Explain an illegal verdict. Default true; without it the verdict is there sooner. */
+  /**
+   * Whether to build a counterexample for an illegal history, which takes extra time. Default:
+   * true.
+   */
   readonly counterexample?: boolean;
-  /** Decide every partition even after one is illegal. Default false. */
+  /** Whether to check the remaining partitions after one is found illegal. Default: false. */
   readonly exhaustive?: boolean;
-  /** Accept a history without operations (it is linearizable). Default false: it is an error. */
+  /** Whether to accept an empty history as linearizable instead of throwing. Default: false. */
   readonly allowEmpty?: boolean;
-  /** Leave partitions that a first slice does not decide to the caller: they come out `unknown`. */
+  /**
+   * If true, partitions that the first slice of search does not decide are reported as `unknown`.
+   */
   readonly easyOnly?: boolean;
-  /** Called now and then. */
+  /** Callback that periodically receives the progress of the check. */
   readonly onProgress?: (progress: Progress) => void;
 }
 
-/** Each decides the histories of one kind of model in n log n, if their values are distinct. */
+/**
+ * O(n log n) checks for specific data types. Each applies only if the written values are distinct.
+ */
 const FAST_CHECKS = { zones: checkZones, queue: checkQueue, set: checkSet };
 
 const MEMORY_BYTES_DEFAULT = 1024 ** 3;
 const STEPS_FIRST_SLICE = 20_000;
-/** For all aspects of a partition together. */
+/** Step budget shared by all aspects of one partition. */
 const STEPS_ASPECTS = 5_000_000;
 const STEPS_SLICE_MAX = 1_000_000;
-/** Steps between looks at the clock. */
+/** Number of steps between progress reports and limit checks. */
 const STEPS_CLOCK = 50_000;
 const MINIMIZE_STEPS_MIN = 20_000_000;
 const MINIMIZE_STEPS_FACTOR = 4;
 
 /**
- * Judges a history of operations.
+ * Checks whether a history is linearizable with respect to a model.
  *
- * @param history operations in any order; positions in the verdict count in this array.
- * @returns linearizable, illegal or unknown, with proof or reason.
- * @throws HistoryError when the history is empty, ill-formed, or holds what the model can't judge.
+ * @param history Operations in any order. The verdict refers to them by their index in this array.
+ * @returns `linearizable` with an order, `illegal` with a counterexample, or `unknown` with a
+ * reason.
+ * @throws HistoryError if the history is empty, is malformed, or has an operation that the model
+ * does not support.
  */
 export function check(
   history: readonly Operation[],
@@ -98,13 +115,13 @@ interface Part {
   method: Method;
   order: Int32Array;
   reason?: string;
-  /** Positions among the partition's operations that are illegal by themselves, where no search found it. */
+  /** Indexes, within the partition, of an illegal sub-history found without the main search. */
   conflict?: ArrayLike<number>;
-  /** The operations of `conflict`, where they are not those of the history. */
+  /** Rewritten versions of the operations in `conflict`, if they differ from the recorded ones. */
   reduced?: Reduced | undefined;
 }
 
-/** The reason of a partition that `easyOnly` set aside. */
+/** The `reason` of a partition that was left undecided because of `easyOnly`. */
 export const EASY_ONLY_REASON = "set aside: a first slice of search did not decide it";
 
 const NO_ORDER = new Int32Array(0);
@@ -157,7 +174,10 @@ class Checker {
       .sort((a, b) => a.ids.length - b.ids.length);
   }
 
-  /** Fast paths and a first slice of search for each, small ones first. Returns the undecided. */
+  /**
+   * Runs the fast paths and one slice of search on each partition. Returns the undecided
+   * partitions.
+   */
   #firstRound(parts: readonly Part[]): Part[] {
     const hard: Part[] = [];
     let clockAt = 0;
@@ -231,7 +251,7 @@ class Checker {
 
   #settle(part: Part): void {
     this.#done++;
-    // A finished search is kept only where the explanation starts from it.
+    // Only an illegal or undecided partition needs its search later.
     if (part.verdict === "linearizable") part.search = undefined;
   }
 
@@ -261,7 +281,10 @@ class Checker {
     return true;
   }
 
-  /** Looks for a part of the operations that is illegal by itself: it decides what is hard, and tells what is long. */
+  /**
+   * Searches for an illegal aspect (see `Model.aspects`). An illegal aspect can decide a partition
+   * that is too hard for the search, and it gives a shorter counterexample.
+   */
   #tryAspects(part: Part, operations: readonly Operation[]): void {
     if (part.verdict === "linearizable" || part.reduced !== undefined) return;
     let stepsLeft = STEPS_ASPECTS;
@@ -470,7 +493,12 @@ function megabytes(sizeBytes: number): number {
   return Math.round(sizeBytes / 1e6);
 }
 
-/** The history as the model wants to see it. Throws HistoryError if it is ill-formed, or holds what can't be judged. */
+/**
+ * Validates the history and applies the model's `place` preprocessing.
+ *
+ * @throws HistoryError if the history is malformed or has an operation that the model does not
+ * support.
+ */
 export function judgeable(history: readonly Operation[], model: AnyModel): readonly Operation[] {
   validateOperations(history);
   validate(history, model);

@@ -1,4 +1,4 @@
-// knossos-ts: a linearizability checker. This file only re-exports.
+// Public API of knossos-ts, a checker for linearizability and transactional consistency.
 
 export {
   type EventType,

@@ -1,4 +1,5 @@
-// Runs every history of a folder with verdicts.tsv (file, model, verdict) and compares the verdicts.
+// Conformance runner. Checks every history listed in a folder's `verdicts.tsv` (columns: file,
+// model, verdict) and compares the result with the expected verdict.
 
 import { check } from "../check.ts";
 import { modelNamed, parseModelReference } from "../models/registry.ts";
@@ -9,7 +10,10 @@ export interface ConformanceResult {
   readonly failures: readonly string[];
 }
 
-/** The folder beside the repository, or in the one that PONTOON_SHARED names. */
+/**
+ * Returns `conformance/histories/` under `PONTOON_SHARED`, or under `shared/` next to the
+ * repository.
+ */
 export function defaultDataFolder(): URL {
   const shared = Deno.env.get("PONTOON_SHARED");
   const base = shared === undefined
@@ -18,7 +22,11 @@ export function defaultDataFolder(): URL {
   return new URL("conformance/histories/", base);
 }
 
-/** @throws Deno.errors.NotFound without the table. */
+/**
+ * Checks all histories in `folder`.
+ *
+ * @throws Deno.errors.NotFound if `verdicts.tsv` is missing.
+ */
 export async function runConformance(folder: URL): Promise<ConformanceResult> {
   const table = await Deno.readTextFile(new URL("verdicts.tsv", folder));
   const failures: string[] = [];

@@ -1,5 +1,6 @@
-// Opens histories as people have them: a file, a folder of one run, or standard input; zipped, in UTF-16, or cut from the
-// output of containers. What comes out is UTF-8 in chunks, so that a history larger than a string may be can be read.
+// Streams a history from a file, a run's folder or standard input. Decompresses gzip, converts
+// UTF-16, and strips the line prefixes of container logs. The output is UTF-8 in chunks, so a
+// history may exceed the maximum string length.
 
 import { HistoryReader, type ParsedHistory, type ParseOptions } from "../history/parse.ts";
 import { HistoryError } from "../history/types.ts";
@@ -9,15 +10,21 @@ const CHUNK_SIZE_BYTES = 4 * 1024 * 1024;
 const LINE_FEED = 10;
 const CARRIAGE_RETURN = 13;
 
-/** Where a folder's history is, the first that exists. `latest` is Jepsen's link to the last run. */
+/**
+ * File names to look for in a folder, in order. `latest` is Jepsen's link to its most recent run.
+ */
 const NAMES = ["history.ndjson", "history.jsonl", "history.edn", "history.json", "history.txt"]
   .flatMap((name) => [name, `${name}.gz`]).concat("jepsen.log", "latest");
 
-/** Docker's `name  | `, or the time and stream that Kubernetes puts before each line. */
+/** Line prefix added by Docker Compose (`name  | `) or Kubernetes (timestamp and stream). */
 const CONTAINER =
   /^(?:[\w.\/-]+ *\| ?)?(?:\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:\d\d) (?:std(?:out|err) [FP] )?)?/;
 
-/** @throws HistoryError for a bad history, Deno.errors.* for a bad file. */
+/**
+ * Reads and parses a history.
+ *
+ * @throws HistoryError if the history is malformed, or `Deno.errors.*` if the file cannot be read.
+ */
 export async function readHistoryFile(
   path: string,
   options: ParseOptions = {},
@@ -37,9 +44,9 @@ export async function readHistoryFile(
 }
 
 /**
- * The bytes of a history in UTF-8. A chunk is valid until the next one is asked for.
+ * Yields the bytes of a history as UTF-8. A chunk is valid only until the next one is requested.
  *
- * @param path "-" is standard input
+ * @param path A file, a folder, or "-" for standard input.
  * @throws HistoryError, Deno.errors.*
  */
 export async function* openHistory(path: string): AsyncGenerator<Uint8Array> {
@@ -60,7 +67,7 @@ async function fileIn(path: string): Promise<string> {
 async function* chunksOf(path: string): AsyncGenerator<Uint8Array<ArrayBuffer>> {
   using file = await Deno.open(path, { read: true });
   const chunk = new Uint8Array(CHUNK_SIZE_BYTES);
-  // Reading is a small part of parsing; doing it in place saves a hop per chunk.
+  // Reading is cheap compared with parsing, and a synchronous read saves a thread hop per chunk.
   for (let size = file.readSync(chunk); size !== null; size = file.readSync(chunk)) {
     yield chunk.subarray(0, size);
   }
@@ -68,7 +75,10 @@ async function* chunksOf(path: string): AsyncGenerator<Uint8Array<ArrayBuffer>> 
 
 type Chunks = AsyncIterable<Uint8Array<ArrayBuffer>>;
 
-/** The first bytes, at least `count` if there are as many, and everything from the beginning. */
+/**
+ * Returns the first `count` or more bytes (fewer at end of input) and the entire stream from its
+ * start.
+ */
 async function peek(chunks: Chunks, count: number): Promise<[Uint8Array<ArrayBuffer>, Chunks]> {
   const rest = chunks[Symbol.asyncIterator]();
   let first = new Uint8Array();
@@ -108,7 +118,10 @@ async function* unzipped(chunks: Chunks): AsyncGenerator<Uint8Array<ArrayBuffer>
   }
 }
 
-/** UTF-16 is told by its mark, or by the zero beside the first character. */
+/**
+ * Converts UTF-16 to UTF-8. Detects it by its byte order mark or a zero byte in the first
+ * character.
+ */
 async function* inUtf8(chunks: Chunks): AsyncGenerator<Uint8Array<ArrayBuffer>> {
   const [[a, b], all] = await peek(chunks, 2);
   const isLittle = a === 0xff && b === 0xfe || a !== 0 && b === 0;
@@ -119,7 +132,7 @@ async function* inUtf8(chunks: Chunks): AsyncGenerator<Uint8Array<ArrayBuffer>> 
   for await (const chunk of all) yield encoder.encode(decoder.decode(chunk, { stream: true }));
 }
 
-/** Lines that end in a carriage return alone, as old spreadsheets write them. */
+/** Converts CR-only line endings, which old spreadsheet programs write, to LF. */
 async function* withLineFeeds(chunks: Chunks): AsyncGenerator<Uint8Array<ArrayBuffer>> {
   const [first, all] = await peek(chunks, 1);
   if (first.includes(LINE_FEED) || !first.includes(CARRIAGE_RETURN)) return yield* all;
@@ -128,7 +141,7 @@ async function* withLineFeeds(chunks: Chunks): AsyncGenerator<Uint8Array<ArrayBu
   }
 }
 
-/** Takes away what containers put before each line, if there is something before the first event's map. */
+/** Strips the container log prefix from every line if the first event has such a prefix. */
 async function* withoutContainers(chunks: Chunks): AsyncGenerator<Uint8Array> {
   const [first, all] = await peek(chunks, 1);
   const start = new TextDecoder().decode(first.subarray(0, 1000)).replace(/^\uFEFF/, "")

@@ -1,4 +1,4 @@
-// The command `check`: histories in, verdicts and an exit code out. Everything it decides is decided in mod.ts.
+// The `check` command. Reads histories, prints a verdict for each, and sets the exit code.
 
 import { escapeControls } from "../escape.ts";
 import { HistoryError } from "../history/types.ts";
@@ -17,11 +17,11 @@ const EXIT_LINEARIZABLE = 0;
 const EXIT_ILLEGAL = 1;
 const EXIT_UNKNOWN = 2;
 const EXIT_USAGE = 64;
-/** The checker itself failed: that says nothing of the history. */
+/** Exit code for an internal error, which implies nothing about the history. */
 const EXIT_FAILED = 70;
 const MEMORY_BYTES_DEFAULT = 2e9;
 
-/** Runs the command. Returns the exit code. */
+/** Runs the command and returns its exit code. */
 export async function main(args: readonly string[]): Promise<number> {
   let options: CliOptions | "help";
   try {
@@ -40,7 +40,7 @@ export async function main(args: readonly string[]): Promise<number> {
   return worst;
 }
 
-/** An illegal history outweighs an unknown one; what could not be judged outweighs both. */
+/** Returns the more severe exit code: errors outrank `illegal`, which outranks `unknown`. */
 function worse(a: number, b: number): number {
   const order = [EXIT_LINEARIZABLE, EXIT_UNKNOWN, EXIT_ILLEGAL, EXIT_USAGE, EXIT_FAILED];
   return order.indexOf(a) >= order.indexOf(b) ? a : b;
@@ -109,11 +109,12 @@ function exitCode({ verdict }: Pick<Verdict | TransactionVerdict, "verdict">): n
   }
 }
 
-/** `deno task` runs this in the repository's root: paths that are typed mean the caller's folder. */
+/** Changes to the user's directory, because `deno task` starts commands in the repository root. */
 function enterCallersFolder(): void {
   const { state } = Deno.permissions.querySync({ name: "env", variable: "INIT_CWD" });
   const folder = state === "granted" ? Deno.env.get("INIT_CWD") : undefined;
-  // A folder of another task, further up, has nothing to do with where this program was started.
+  // Outside the repository root, `INIT_CWD` was inherited from an unrelated task and must be
+  // ignored.
   const root = new URL("../../", import.meta.url);
   if (folder === undefined || Deno.realPathSync(".") !== Deno.realPathSync(root)) return;
   Deno.chdir(folder);

@@ -1,4 +1,4 @@
-// The command's arguments. Pure: text in, options or a complaint out.
+// Parses the command-line arguments of `check`. Performs no I/O.
 
 import type { FailMeaning, Json, NilMeaning } from "../history/types.ts";
 import { type Format, FORMATS } from "../history/parse.ts";
@@ -61,11 +61,11 @@ export interface CliOptions {
   readonly minimize: boolean;
   readonly html?: string;
   readonly json: boolean;
-  /** Present iff `model` is one of transactions. */
+  /** Options for the transaction checker. Set if and only if `model` is a transactional model. */
   readonly transactions?: TransactionOptions;
 }
 
-/** Wrong arguments; the message is for the user. */
+/** Error for invalid arguments. Its message is shown to the user. */
 export class UsageError extends Error {
   override name = "UsageError";
 }
@@ -85,7 +85,11 @@ const NAMED: ReadonlySet<string> = new Set([
   "version-order",
 ]);
 
-/** @returns the options, or "help". @throws UsageError */
+/**
+ * Parses the arguments, or returns "help" if the user asked for help.
+ *
+ * @throws UsageError if the arguments are invalid.
+ */
 export function parseArguments(args: readonly string[]): CliOptions | "help" {
   const files: string[] = [];
   const named = new Map<string, string>();
@@ -153,7 +157,9 @@ function build(files: readonly string[], named: ReadonlyMap<string, string>): Cl
   };
 }
 
-/** What the options say about transactions, if the model is one of theirs. */
+/**
+ * Parses the options of the transaction checker. Returns undefined for a non-transactional model.
+ */
 function transactionsFrom(named: ReadonlyMap<string, string>): TransactionOptions | undefined {
   const model = TRANSACTION_MODELS.find((name) => name === named.get("model"));
   if (model === undefined) {

@@ -1,9 +1,9 @@
-// A progress bar on standard error, on a terminal only, for runs that take a while.
+// Progress bar for long checks. Writes to standard error, and only if that is a terminal.
 
 import type { Progress } from "../check.ts";
 
 const WIDTH = 30;
-/** Nothing is shown for runs shorter than this. */
+/** Delay before the bar first appears. */
 const QUIET_MS = 500;
 const INTERVAL_MS = 100;
 

@@ -1,4 +1,4 @@
-// A verdict as text for a terminal and as JSON for programs.
+// Formats a linearizability verdict as terminal text or as JSON.
 
 import { escapeControls } from "../escape.ts";
 import type { ParsedHistory } from "../history/parse.ts";
@@ -6,7 +6,7 @@ import { type AnyModel, type AnyNondeterministicModel, placed } from "../models/
 import { rowsOf } from "../verdict/rows.ts";
 import type { Verdict } from "../verdict/types.ts";
 
-/** Operations of a counterexample listed on a terminal at most. */
+/** Maximum number of counterexample operations printed as text. */
 const LISTED_MAX = 60;
 
 export function reportText(
@@ -42,7 +42,7 @@ export function reportText(
   return lines.map(escapeControls).join("\n");
 }
 
-/** Which meaning of null held, and how to have the other. */
+/** Describes how reads of null were interpreted and how to select the other interpretation. */
 function nilNote({ nil, nilReadCount }: ParsedHistory): string {
   const reads = nilReadCount === 1 ? "1 read of null" : `${nilReadCount} reads of null`;
   return nil === "unknown"
@@ -50,7 +50,7 @@ function nilNote({ nil, nilReadCount }: ParsedHistory): string {
     : `${reads} taken as the value null; --nil unknown: such a read says nothing`;
 }
 
-/** One line of JSON. Orders are arrays of positions in the file's operations, in order of their calls. */
+/** Returns one line of JSON. Each order is an array of indexes into the parsed operations. */
 export function reportJson(
   file: string,
   { nil, nilReadCount }: ParsedHistory,

@@ -1,4 +1,5 @@
-// The command's part for transactional histories: reads a file, has it judged, prints what was found.
+// The `check` command for transactional histories: reads a file, checks it and prints the
+// anomalies.
 
 import { escapeControls } from "../escape.ts";
 import { logEvents } from "../history/logs.ts";
@@ -19,13 +20,17 @@ import { describeTransaction } from "../transactions/words.ts";
 import { openHistory } from "./files.ts";
 import type { CliOptions } from "./options.ts";
 
-/** Examples of one type that a terminal shows. */
+/** Number of examples printed per anomaly type. */
 const SHOWN_MAX = 1;
 
-/** Formats that have their events in lines of a log, and not in maps. */
+/** Formats whose events are log lines instead of maps. */
 const LOGGED: ReadonlySet<Format> = new Set(["jepsen-txt", "porcupine-etcd"]);
 
-/** Whether a history that starts like this is a log. Throws HistoryError if it can't be in the `format` that was named. */
+/**
+ * Returns whether a history that begins with `start` is in a log format.
+ *
+ * @throws HistoryError if `format` contradicts the content.
+ */
 function isLogged(start: string, format: Format | undefined): boolean {
   if (format !== undefined && LOGGED.has(format)) return true;
   let detected: Format;
@@ -45,7 +50,12 @@ function isJson(format: Format): boolean {
   return format === "json" || format === "ndjson";
 }
 
-/** @throws HistoryError for a bad history, Deno.errors.* for a bad file, TypeError if it is not UTF-8. */
+/**
+ * Reads a transactional history.
+ *
+ * @throws HistoryError if the history is malformed, `Deno.errors.*` if the file cannot be read, or
+ * TypeError if it is not UTF-8.
+ */
 export async function readTransactions(
   path: string,
   model: TransactionModel,
@@ -64,7 +74,7 @@ export async function readTransactions(
   return reader.end();
 }
 
-/** Reads, judges and prints. */
+/** Checks the history at `path`, prints the verdict, and writes the HTML report if requested. */
 export async function judgeTransactions(
   path: string,
   options: TransactionOptions,
@@ -80,7 +90,7 @@ export async function judgeTransactions(
   return verdict;
 }
 
-/** The verdict for a terminal. */
+/** Formats the verdict as terminal text. */
 export function reportTransactions(file: string, verdict: TransactionVerdict): string {
   const { transactionCount, failedCount, unknownOutcomeCount, elapsedMs, counts } = verdict;
   const head = {

@@ -1,11 +1,12 @@
-// Reads EDN, the notation of Jepsen and Knossos histories, into JSON values: keywords and symbols become
-// strings without their colon, sets and lists arrays, maps objects. Source: github.com/edn-format/edn.
+// Parser for EDN (github.com/edn-format/edn), the format of Jepsen and Knossos histories. Produces
+// JSON values: keywords and symbols become strings without the colon, sets and lists become arrays,
+// and maps become objects.
 
 import { DEPTH_MAX } from "./nesting.ts";
 import { exactNumber } from "./numbers.ts";
 import { HistoryError, type Json } from "./types.ts";
 
-/** A value with the line it starts on. */
+/** A parsed value and the line on which it starts. */
 export interface EdnForm {
   readonly value: Json;
   readonly line: number;
@@ -31,7 +32,7 @@ const ESCAPES: Readonly<Record<string, string>> = {
   "\\": "\\",
 };
 
-/** Yields nothing but whole forms. `forms` of a top-level vector or list go one level deep. */
+/** Recursive-descent parser over a complete EDN text. */
 export class EdnReader {
   readonly #text: string;
   #at = 0;
@@ -42,7 +43,7 @@ export class EdnReader {
     this.#line = firstLine;
   }
 
-  /** The next top-level form, or undefined at the end. */
+  /** Returns the next top-level form, or undefined at the end of the input. */
   next(): EdnForm | undefined {
     this.#skip();
     if (this.#at >= this.#text.length) return undefined;
@@ -51,8 +52,8 @@ export class EdnReader {
   }
 
   /**
-   * The maps of a history: those inside one top-level vector or list, or top-level maps one after the
-   * other (Jepsen's history.edn).
+   * Yields the events of a history: either the elements of a single top-level vector or list, or a
+   * sequence of top-level maps (as in Jepsen's `history.edn`).
    */
   *forms(): Generator<EdnForm> {
     this.#skip();
@@ -158,7 +159,7 @@ export class EdnReader {
     for (let i = 0; i < items.length; i += 2) {
       const key = items[i]!;
       const name = typeof key === "string" ? key : JSON.stringify(key);
-      // `__proto__` as a plain assignment would vanish into the prototype.
+      // A plain assignment to `__proto__` would set the prototype instead of creating a property.
       Object.defineProperty(map, name, {
         value: items[i + 1],
         enumerable: true,
@@ -215,7 +216,7 @@ export class EdnReader {
     const tag = this.#token(this.#at + 1);
     if (tag === "") this.#fail('a "#" must open a set or a tag');
     this.#at += 1 + tag.length;
-    // A tag says how to see the value (#inst, #jepsen.history.Op{...}); the value itself is what counts.
+    // Ignore the tag (such as `#inst` or `#jepsen.history.Op`) and return the tagged value.
     this.#skip(depth);
     return this.#read(depth + 1);
   }

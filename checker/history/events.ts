@@ -1,11 +1,15 @@
-// Checks that a parsed value is an event or an operation of a history, and says what is wrong if not.
+// Validates the shape of parsed history events.
 
 import { isPosition } from "./numbers.ts";
 import { type EventType, HistoryError, type HistoryEvent, type Json } from "./types.ts";
 
 const EVENT_TYPES: ReadonlySet<string> = new Set(["invoke", "ok", "fail", "info"]);
 
-/** @throws HistoryError naming `line` when `value` is not an event. */
+/**
+ * Validates `value` as an event and records `line` in it.
+ *
+ * @throws HistoryError if `value` is not an event.
+ */
 export function eventFrom(value: Json | undefined, line: number): HistoryEvent {
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
     throw new HistoryError("an event must be a map", line);
@@ -31,13 +35,16 @@ export function eventFrom(value: Json | undefined, line: number): HistoryEvent {
     throw new HistoryError('an invocation needs an "f" or an "input"', line);
   }
   checkPlace(applied, partition, line);
-  // The parsed object is the event: copying two million of them would cost as much as parsing them.
+  // Reuse the parsed object. Copying millions of events would cost as much as parsing them.
   const event = fields as unknown as { type: EventType; line: number };
   event.line = line;
   return event as HistoryEvent;
 }
 
-/** Checks the two optional fields that place an operation in the system's own log. */
+/**
+ * Validates the optional `applied` and `partition` fields, which locate an operation in the
+ * system's log.
+ */
 export function checkPlace(applied: unknown, partition: unknown, line: number): void {
   if (applied !== undefined && !isPosition(applied)) {
     throw new HistoryError('"applied" must be a number', line);

@@ -1,16 +1,17 @@
-// Finds the objects of a JSON text that are not one a line: in a list, or printed over several lines.
+// Splits a JSON history that is not NDJSON into events. Handles a top-level array and
+// pretty-printed objects.
 
 import { HistoryError } from "./types.ts";
 
 export interface JsonForm {
   readonly text: string;
-  /** The one it begins on, from 1. */
+  /** Line on which the object starts, counting from 1. */
   readonly line: number;
 }
 
 const TOKEN = /"[^"\\]*(?:\\[^][^"\\]*)*"|[{}[\]\n]/g;
 
-/** The objects of one top-level list, or those that follow one another. */
+/** Yields the elements of a top-level array, or a sequence of top-level objects. */
 export function* jsonForms(text: string): Generator<JsonForm> {
   const open = /^\s*\[/.exec(text)?.[0].length ?? 0;
   const outside = open > 0 ? 1 : 0;

@@ -1,35 +1,38 @@
-// Reads histories that stand in logs, an event a line: Jepsen's log and history.txt (PROCESS :type :f value, with or without
-// time, level and logger before it), and Porcupine's key-value logs (an EDN map a line).
+// Parsers for line-oriented history formats: Jepsen's log and `history.txt`
+// (`PROCESS :type :f value`, optionally preceded by a time, level and logger), and Porcupine's
+// key-value logs (one EDN map per line).
 
 import { EdnReader } from "./edn.ts";
 import { eventFrom } from "./events.ts";
 import { exactNumber } from "./numbers.ts";
 import { HistoryError, type HistoryEvent, type Json } from "./types.ts";
 
-/** An event wherever it begins in its line: process, type, f, and the rest. */
+/** Matches an event anywhere in a line. Captures the process, type, function and remainder. */
 const EVENT =
   /(?:^|[\s|])(:?[\w.-]+)[\t ]+:(invoke|ok|fail|info)[\t ]+:([\w-]+)(?:[\t ]+(\S.*?))?[\t ]*$/;
-/** A value up to the tab after it; one within a string is part of it. */
+/** Matches up to the first tab that is not inside a string. */
 const BEFORE_TAB = /^(?:"(?:[^"\\]|\\.)*"|[^\t])*/;
-/** The beginning of a message that some logger wrote, or a container. */
+/** Matches the first line of an ordinary log message or of container output. */
 const MESSAGE = /\b(?:TRACE|DEBUG|INFO|WARN|WARNING|ERROR|FATAL)\b|^[\w.\/-]+ *\| /;
 const LOGGER = /\bjepsen\.[\w.-]+/g;
-/** The only logger that writes events; others may tell of them. */
+/**
+ * The only logger that records events. Other loggers may quote events, and those lines are skipped.
+ */
 const EVENT_LOGGER = "jepsen.util";
-// deno-lint-ignore no-control-regex -- ESC begins a colour
+// deno-lint-ignore no-control-regex -- ANSI colour codes start with ESC
 const COLORS = /\x1b\[[\d;]*m/g;
 
-/** True iff the text begins with an event as history.txt has them. */
+/** Returns whether the text starts with an event in the format of `history.txt`. */
 export function isEventText(text: string): boolean {
   return EVENT.exec(text.split("\n", 1)[0]!.trimEnd())?.index === 0;
 }
 
-/** True iff some line is an event with something before it. */
+/** Returns whether any line contains an event after a log prefix. */
 export function holdsLoggedEvent(text: string): boolean {
   return /^[^\n]*[\s|]:?[\w.-]+[\t ]+:(?:invoke|ok|fail|info)[\t ]+:[\w-]/m.test(text);
 }
 
-/** Events of `PROCESS :type :f value` lines, separated by tabs or spaces. */
+/** Yields the events in lines of the form `PROCESS :type :f value`, separated by tabs or spaces. */
 export function* logEvents(text: string): Generator<HistoryEvent> {
   let number = 0;
   let inMessage = false;
@@ -43,7 +46,7 @@ export function* logEvents(text: string): Generator<HistoryEvent> {
       if (logger === EVENT_LOGGER) {
         throw new HistoryError(`not an event: ${JSON.stringify(line)}`, number);
       }
-      // A message may go on over lines that look like nothing.
+      // A log message may have continuation lines in any format, such as a stack trace.
       inMessage ||= MESSAGE.test(line);
       if (inMessage) continue;
       throw new HistoryError(
@@ -67,7 +70,10 @@ export function* logEvents(text: string): Generator<HistoryEvent> {
   }
 }
 
-/** The first form. What follows a tab, or the value of a failed operation, is the error. */
+/**
+ * Parses an event's value. Ignores the error text that follows a tab or the value of a failed
+ * operation.
+ */
 function valueOf(text: string | undefined, type: string, line: number): Json {
   if (text === undefined) throw new HistoryError("the value is missing", line);
   const own = BEFORE_TAB.exec(text)![0];
@@ -79,7 +85,10 @@ function valueOf(text: string | undefined, type: string, line: number): Json {
   return form.value;
 }
 
-/** Events of `{:process P, :type :invoke, :f :get, :key "k", :value nil}` lines. */
+/**
+ * Yields the events in lines of the form `{:process P, :type :invoke, :f :get, :key "k", :value
+ * nil}`.
+ */
 export function* porcupineKvEvents(text: string): Generator<HistoryEvent> {
   let number = 0;
   for (const line of text.split("\n")) {

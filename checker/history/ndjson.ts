@@ -1,5 +1,5 @@
-// Reads NDJSON histories in chunks: one JSON event a line, or one whole operation a line (a line with a
-// numeric "call"). Parses many lines per JSON.parse call, because that is what makes a million fast.
+// Streaming parser for NDJSON histories. Each line is either an event or, if it has a `call` field,
+// a complete operation. For speed, many lines are parsed with a single `JSON.parse` call.
 
 import { checkPlace, eventFrom } from "./events.ts";
 import { checkNesting, mayNestTooDeeply } from "./nesting.ts";
@@ -11,7 +11,7 @@ const OPEN_BRACE = 123;
 const CLOSE_BRACE = 125;
 const CARRIAGE_RETURN = 13;
 
-/** Push text as it arrives, in any pieces; `end` returns the operations. */
+/** Accepts text in arbitrary chunks through `push`. `end` returns the operations. */
 export class NdjsonReader {
   readonly #builder: OperationBuilder;
   readonly #operations: Operation[] = [];
@@ -42,7 +42,7 @@ export class NdjsonReader {
     this.#lines(whole);
   }
 
-  /** Takes one event or operation that may span lines. */
+  /** Adds one event or operation, which may span several lines. */
   pushForm(text: string, line: number): void {
     this.#value(parseEventJson(text, line), line);
   }
@@ -141,13 +141,14 @@ export function parseEventJson(text: string, line: number): Json {
   return value;
 }
 
-/** The lines' values if every line is one JSON object by itself, else undefined. */
+/** Parses all lines in one call. Returns undefined unless every line is exactly one JSON object. */
 function parseTogether(text: string): Json[] | undefined {
   let count = 0;
   for (let from = 0; from <= text.length;) {
     const found = text.indexOf("\n", from);
     const end = found < 0 ? text.length : found;
-    // Joining must not let two broken lines make a whole one: each must look whole by itself.
+    // Require braces at both ends, so that joining two malformed lines cannot produce a valid
+    // object.
     const last = text.charCodeAt(end - 1) === CARRIAGE_RETURN ? end - 2 : end - 1;
     if (text.charCodeAt(from) !== OPEN_BRACE || text.charCodeAt(last) !== CLOSE_BRACE) {
       return undefined;

@@ -3,7 +3,7 @@
 
 import { HistoryError } from "./types.ts";
 
-/** The deepest nesting of lists and maps in one event. */
+/** Maximum nesting depth of lists and maps in one event. */
 export const DEPTH_MAX = 1000;
 
 const STRING_OR_BRACKET = /"[^"\\]*(?:\\[^][^"\\]*)*"|[{}[\]]/g;

@@ -1,18 +1,20 @@
-// What a completed read of null says. Knossos takes `nil` to fit every value; elsewhere null is what a register holds
-// before its first write. Judging by the wrong one passes a lost write or condemns a correct system.
+// Interprets reads that returned null. In Knossos, `nil` matches any value. In other formats, null
+// is the value of a register that has not been written. The wrong interpretation either hides a
+// lost write or reports a false violation.
 
 import { holdsTuples } from "./tuples.ts";
 import { isKnown, type Json, type NilMeaning, type Operation } from "./types.ts";
 
 const READS: ReadonlySet<unknown> = new Set(["read", "r"]);
 
-/** An operation just read, which is still the reader's own. */
+/** A freshly parsed operation, which the parser may still mutate. */
 type Recorded = Omit<Operation, "output"> & { output: Json | undefined };
 
 /**
- * Applies `meaning` to operations as they were recorded: what says nothing is taken out of their outputs.
+ * Applies `meaning` to the operations in place. For `unknown`, removes null results from the
+ * outputs.
  *
- * @returns how many completed reads said null.
+ * @returns The number of completed operations that read null.
  */
 export function applyNil(operations: readonly Operation[], meaning: NilMeaning): number {
   let count = 0;
@@ -43,7 +45,7 @@ export function applyNil(operations: readonly Operation[], meaning: NilMeaning):
   return count;
 }
 
-/** A step of a transaction: [f, key, value]. */
+/** Returns whether `item` has the shape of a transaction step, `[f, key, value]`. */
 function isStep(item: Json): boolean {
   return Array.isArray(item) && item.length === 3;
 }

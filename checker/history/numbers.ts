@@ -1,16 +1,19 @@
-// Numbers of a file, exactly. A JavaScript number holds 53 bits: two values, times or positions that differ beyond them
-// would become one. Such a number becomes its digits, as text; all others are numbers, however they are spelled.
+// Lossless parsing of numbers. A JavaScript number has 53 bits of precision, so distinct values,
+// times or positions in a history could be rounded to the same number. Such literals are kept as
+// canonical decimal strings. All other literals become numbers, regardless of their spelling.
 
 import type { Json, Operation } from "./types.ts";
 
 const NUMBER = /^([+-]?)(\d+)(?:\.(\d*))?(?:[eE]([+-]?\d+))?$/;
-/** Decimals of this many digits or fewer never share a JavaScript number. */
+/** Distinct decimals with at most this number of significant digits map to distinct doubles. */
 const DIGITS_SAFE = 15;
 const EXPONENT_SAFE = 290;
-/** Zeros that are written out at the end of an integer, and places of a position after the point, at most. */
+/**
+ * Maximum number of trailing zeros written out in an integer, and maximum exponent of a position.
+ */
 const ZEROS_MAX = 400;
 
-/** digits × 10^exponent, without zeros at either end of the digits. */
+/** The value `digits` × 10^`exponent`. `digits` has no leading or trailing zeros. */
 interface Decimal {
   readonly isNegative: boolean;
   readonly digits: string;
@@ -31,7 +34,10 @@ function decimalOf(literal: string): Decimal | undefined {
   };
 }
 
-/** A number as it is spelled in a file. NaN if it is none. */
+/**
+ * Parses a literal to a number, or to a canonical string if it would be rounded. Returns NaN if
+ * invalid.
+ */
 export function exactNumber(literal: string): number | string {
   const decimal = decimalOf(literal);
   if (decimal === undefined) return NaN;
@@ -52,12 +58,16 @@ function isSame(a: Decimal, b: Decimal | undefined): boolean {
   return b !== undefined && a.digits === b.digits && a.exponent === b.exponent;
 }
 
-/** May hold a number that JSON.parse would round. */
+/** Matches text that may contain a number that `JSON.parse` would round. */
 const SUSPECT = /\d[\d.]{15}|\d[eE][+-]?\d/;
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\[^][^"\\]*)*"|-?\d[\d.eE+-]*/g;
 const JSON_NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
 
-/** JSON.parse that rounds no number. @throws SyntaxError */
+/**
+ * Parses JSON without rounding any number.
+ *
+ * @throws SyntaxError if the text is not valid JSON.
+ */
 export function parseJson(text: string): Json {
   if (!SUSPECT.test(text)) return JSON.parse(text);
   return JSON.parse(text.replace(STRING_OR_NUMBER, (token) => {
@@ -67,21 +77,24 @@ export function parseJson(text: string): Json {
   }));
 }
 
-/** A place in an order: a number, or one that {@linkcode exactNumber} had to keep as text. */
+/**
+ * Returns whether `value` is a finite number or a number that {@linkcode exactNumber} kept as a
+ * string.
+ */
 export function isPosition(value: unknown): value is number {
   if (typeof value === "number") return Number.isFinite(value);
   return typeof value === "string" && exactNumber(value) === value &&
     Math.abs(decimalOf(value)!.exponent) <= ZEROS_MAX;
 }
 
-/** Negative, 0 or positive as `a` comes before, at or after `b`. */
+/** Compares two positions exactly. Returns a negative number, zero or a positive number. */
 export function comparePositions(a: number | string, b: number | string): number {
   if (typeof a === "number" && typeof b === "number") return a - b;
   const [first, second] = scaled([a, b]);
   return first! < second! ? -1 : first! > second! ? 1 : 0;
 }
 
-/** The positions as integers of one scale. */
+/** Converts positions to integers by scaling them all by the same power of ten. */
 function scaled(positions: readonly (number | string)[]): bigint[] {
   const decimals = positions.map((position) => decimalOf(String(position))!);
   const scale = decimals.reduce((least, { exponent }) => Math.min(least, exponent), 0);
@@ -93,7 +106,10 @@ function scaled(positions: readonly (number | string)[]): bigint[] {
 
 type Places = { -readonly [Name in "call" | "return" | "applied"]?: number | string | null };
 
-/** Makes all positions numbers: those kept as text are counted from the first one, or numbered in their order. */
+/**
+ * Converts string positions to numbers in place, preserving order. Uses offsets from the smallest
+ * position if they fit in 53 bits, and ranks otherwise.
+ */
 export function numberPositions(operations: readonly Operation[]): void {
   const all = operations as readonly unknown[] as readonly Places[];
   number(all, ["call", "return"]);

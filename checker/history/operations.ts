@@ -1,5 +1,5 @@
-// Turns a stream of events into operations, and checks operations that were given directly.
-// Never guesses: whatever does not pair up is an error that names its line.
+// Pairs invocation and completion events into operations, and validates operations that were
+// supplied directly. An event that cannot be paired is an error that reports its line.
 
 import { equalValues } from "../models/values.ts";
 import {
@@ -26,20 +26,23 @@ interface OpenOperation {
   returnedMs?: number;
 }
 
-/** Jepsen's name for the process that breaks things. Its events are not operations. */
+/** Jepsen's name for the fault-injection process, whose events are ignored. */
 const NEMESIS = "nemesis";
 
-/** Pairs invocations with completions. Feed it events in record order, then call `end` once. */
+/**
+ * Pairs invocations with completions. Call `push` for each event in recorded order, then `end`
+ * once.
+ */
 export class OperationBuilder {
   readonly #fail: FailMeaning;
   readonly #open = new Map<ProcessId, number>();
   readonly #operations: OpenOperation[] = [];
-  /** Indices of operations that failed and say nothing. */
+  /** Indexes of failed operations, which had no effect and are dropped. */
   readonly #dropped: number[] = [];
   #sequence = 0;
   #isEmpty = true;
 
-  /** True until the first event, be it the nemesis'. */
+  /** Whether no event has been pushed yet. Nemesis events count as events. */
   get isEmpty(): boolean {
     return this.#isEmpty;
   }
@@ -106,7 +109,7 @@ export class OperationBuilder {
     if (event.partition !== undefined) operation.partition = event.partition;
   }
 
-  /** The operations, in order of their calls. Calls still open have an unknown outcome. */
+  /** Returns the operations in call order. Calls that are still open have an unknown outcome. */
   end(): Operation[] {
     if (this.#dropped.length === 0) return this.#operations;
     const dropped = new Set(this.#dropped);
@@ -133,8 +136,9 @@ export class OperationBuilder {
 }
 
 /**
- * What a call did, once it is known: a write may be answered with what it made of the value, a version for example,
- * and that is what reads will show (Knossos). "Done" in its usual spellings is no value.
+ * Returns the input, updated with the value from the completion. As in Knossos, a write may
+ * complete with the value that was actually stored (for example, a version), and later reads return
+ * that value. Acknowledgements such as `true` or "ok" are not treated as values.
  */
 function completed(input: Json, value: Json | undefined): Json {
   if (value === undefined || value === null || typeof value === "boolean") return input;
@@ -167,7 +171,7 @@ function functionOf(input: unknown): string | undefined {
   return typeof f === "string" ? f : undefined;
 }
 
-/** Events to operations in one call. */
+/** Pairs a sequence of events into operations. */
 export function operationsFrom(
   events: Iterable<HistoryEvent>,
   options: { readonly fail?: FailMeaning } = {},
@@ -178,10 +182,10 @@ export function operationsFrom(
 }
 
 /**
- * Checks operations that did not come from events: finite positions, no return before its call, no
- * process with two calls open at once.
+ * Validates operations: positions are finite, no operation returns before its call, and no process
+ * has overlapping calls.
  *
- * @throws HistoryError
+ * @throws HistoryError if a check fails.
  */
 export function validateOperations(operations: readonly Operation[]): void {
   const lastOf = new Map<ProcessId, Operation>();
@@ -203,7 +207,7 @@ export function validateOperations(operations: readonly Operation[]): void {
   const inOrder = sorted ? operations : [...operations].sort((a, b) => a.call - b.call);
   for (const operation of inOrder) {
     const before = lastOf.get(operation.process);
-    // An operation of unknown outcome ends its process' wait: only known ones can overlap.
+    // A process may move on after an unknown outcome, so only completed operations can overlap.
     if (before !== undefined && before.return! > operation.call) {
       throw new HistoryError(
         `process ${operation.process} calls at ${operation.call} while its call at ${before.call} is still open`,

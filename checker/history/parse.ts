@@ -1,5 +1,5 @@
-// Reads a history in any known format, whole or in chunks. The format is named or detected from the
-// first characters that are neither blank nor comment.
+// Parses a history in any supported format, from a string or from chunks. Unless the caller
+// specifies the format, it is detected from the first characters after whitespace and comments.
 
 import { EdnReader } from "./edn.ts";
 import { eventFrom } from "./events.ts";
@@ -28,11 +28,16 @@ export const FORMATS = [
 export type Format = typeof FORMATS[number];
 
 export interface ParseOptions {
-  /** Detected when absent. */
+  /** Format of the history. Detected if omitted. */
   readonly format?: Format;
-  /** Default: `not-equal` for `porcupine-etcd`, else `did-not-happen`. */
+  /**
+   * Meaning of `fail` events. Default: `not-equal` for `porcupine-etcd`, otherwise
+   * `did-not-happen`.
+   */
   readonly fail?: FailMeaning;
-  /** Default: `unknown` for `edn` and `jepsen-txt`, else `absent`. */
+  /**
+   * Meaning of a read of null. Default: `unknown` for `edn` and `jepsen-txt`, otherwise `absent`.
+   */
   readonly nil?: NilMeaning;
 }
 
@@ -40,15 +45,18 @@ export interface ParsedHistory {
   readonly format: Format;
   readonly fail: FailMeaning;
   readonly nil: NilMeaning;
-  /** Completed reads of null, of which `nil` tells what they say. */
+  /**
+   * Number of completed operations that read null, and were therefore interpreted according to
+   * `nil`.
+   */
   readonly nilReadCount: number;
   readonly operations: Operation[];
 }
 
 /**
- * The format of a text that starts like this.
+ * Detects the format of a history from its beginning.
  *
- * @throws HistoryError when it is none of the known ones.
+ * @throws HistoryError if the format is not recognized.
  */
 export function detectFormat(start: string): Format {
   const text = start.replace(/^\uFEFF?(\s|;[^\n]*(\n|$))*/, "");
@@ -56,7 +64,7 @@ export function detectFormat(start: string): Format {
   if (/^(\{\s*\n|\[\s*\{)\s*"/.test(text)) return "json";
   if (/^\{\s*("|\})/.test(text)) return "ndjson";
   if (/^\{\s*:/.test(text)) return /^[^\n]*:key\b/.test(text) ? "porcupine-kv" : "edn";
-  // A log's line may begin with a time in brackets.
+  // Check the character after the bracket too, because a log line may start with a bracketed time.
   if (/^([[(]\s*([[({#;\])]|$)|#)/.test(text)) return "edn";
   if (isEventText(text)) return "jepsen-txt";
   if (/^[A-Z]+\s+[\w.$-]+\s+-/.test(text) || holdsLoggedEvent(text)) return "porcupine-etcd";
@@ -68,7 +76,10 @@ export function detectFormat(start: string): Format {
   );
 }
 
-/** Takes a history's text in chunks. NDJSON is parsed as it arrives; the others when they are whole. */
+/**
+ * Parses a history from chunks. NDJSON is parsed incrementally; other formats are buffered until
+ * `end`.
+ */
 export class HistoryReader {
   readonly #options: ParseOptions;
   #pending = "";
@@ -88,7 +99,7 @@ export class HistoryReader {
     this.#pending += text;
     if (this.#format === undefined) {
       if (this.#pending.trim() === "") return;
-      // A comment may fill a whole first chunk: wait for more rather than guess.
+      // A comment may fill the entire first chunk, so wait for more input if detection fails.
       try {
         this.#format = detectFormat(this.#pending);
       } catch {
@@ -98,7 +109,11 @@ export class HistoryReader {
     if (this.#format === "ndjson") this.#startNdjson();
   }
 
-  /** @throws HistoryError when the history is ill-formed or holds no operation. */
+  /**
+   * Finishes parsing and returns the history.
+   *
+   * @throws HistoryError if the history is malformed or has no events.
+   */
   end(): ParsedHistory {
     const format = this.#format ??= detectFormat(this.#pending);
     if (format === "ndjson" && this.#ndjson === undefined) this.#startNdjson();
@@ -108,7 +123,7 @@ export class HistoryReader {
         ? readJson(this.#pending, fail)
         : build(eventsOf(format, this.#pending), fail));
     const operations = reader.end();
-    // Events without any operation that happened (all failed, or only the nemesis') are a history too.
+    // A history with events but no operations (only failures or nemesis events) is valid.
     if (reader.isEmpty) throw new HistoryError("the history is empty: it holds no event");
     numberPositions(operations);
     const nil = this.#options.nil ??
@@ -129,9 +144,9 @@ export class HistoryReader {
 }
 
 /**
- * Reads a whole history.
+ * Parses a complete history.
  *
- * @throws HistoryError with the line to blame.
+ * @throws HistoryError with the offending line if the history is malformed.
  */
 export function parseHistory(text: string, options: ParseOptions = {}): ParsedHistory {
   const reader = new HistoryReader(options);

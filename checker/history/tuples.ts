@@ -1,18 +1,19 @@
-// Jepsen's independent workloads: many small systems in one history, each value being [key, value]. Says whether a
-// history is one, and takes its tuples apart.
+// Support for Jepsen's `independent` workloads, which record many objects in one history and wrap
+// every value as `[key, value]`. Detects such histories and unwraps the tuples.
 
 import { HistoryError, isKnown, type Json, type Operation } from "./types.ts";
 
 type Fields = { readonly [name: string]: Json | undefined };
 
-/** Operations that give a value of their own: null can be one. All others ask, and their call has none. */
+/** Functions whose invocation carries a value. All others are queries and are invoked with null. */
 const GIVING: ReadonlySet<unknown> = new Set(["write", "add", "remove", "contains", "enqueue"]);
 
 /**
- * True iff every value is [key, value] and that is no accident: a call that asks says [key, null], where a register of
- * pairs would say null; a cas says [key, [from, to]].
+ * Returns whether the history uses `[key, value]` tuples. To distinguish it from a register that
+ * stores pairs, it must contain a query invoked with `[key, null]` or a CAS invoked with
+ * `[key, [from, to]]`.
  *
- * @throws HistoryError where an answer names another key than its call.
+ * @throws HistoryError if a response has a different key than its invocation.
  */
 export function holdsTuples(operations: readonly Operation[]): boolean {
   let certain = false;
@@ -45,12 +46,14 @@ export function holdsTuples(operations: readonly Operation[]): boolean {
   );
 }
 
-/** A tuple without its second half says nothing about the value. */
+/** Returns whether `output` is a tuple for `key`. A tuple without a value matches any value. */
 function isTuple(output: readonly Json[], key: Json): boolean {
   return (output.length === 1 || output.length === 2) && output[0] === key;
 }
 
-/** The same operations with `key` and `value` apart, if they hold tuples. */
+/**
+ * Splits each tuple into `key` and `value`. Returns the input unchanged if it does not use tuples.
+ */
 export function withoutTuples<Op extends Operation>(operations: readonly Op[]): readonly Op[] {
   if (!holdsTuples(operations)) return operations;
   return operations.map((operation) => {

@@ -1,7 +1,8 @@
-// What a history is: operations with a place in the record's order, and the events they are read from.
-// Order comes from the record's sequence alone; a wall clock in a history is carried along, never used.
+// Types for histories: operations, and the events from which they are built. Real-time order is
+// defined only by the order of the recorded events. Wall-clock timestamps are used only for
+// display.
 
-/** Any JSON value. Inputs, outputs and register values are JSON and compare by content. */
+/** Any JSON value. Inputs, outputs and register values are JSON and are compared by content. */
 export type Json =
   | null
   | boolean
@@ -12,35 +13,41 @@ export type Json =
 
 export type ProcessId = number | string;
 
-/** What distinguishes one partition of a history from another. Compared by identity (`===`). */
+/** Identifier of an independent partition of a history. Compared with `===`. */
 export type PartitionKey = string | number;
 
 /**
- * One call of one process.
+ * One call made by one process.
  *
- * `call` and `return` are positions in the record's order: any finite numbers, in which a call and a
- * return at the same position count as concurrent. An operation precedes another if it returned before
- * the other was called.
+ * `call` and `return` are positions in the recorded order and may be any finite numbers. An
+ * operation precedes another if it returned before the other was called. A call and a return at the
+ * same position are concurrent.
  */
 export interface Operation<Input = unknown, Output = unknown> {
   readonly process: ProcessId;
   readonly call: number;
-  /** `undefined` (or null) when the outcome is unknown: it may take effect at any time after `call`. */
+  /**
+   * Position of the response. Undefined or null if the outcome is unknown, in which case the
+   * operation may take effect at any time after `call`, or never.
+   */
   readonly return?: number | null | undefined;
   readonly input: Input;
-  /** Ignored when the outcome is unknown. */
+  /** The response. Ignored if the outcome is unknown. */
   readonly output?: Output;
-  /** The system said no, and that is an observation (`fail: "not-equal"`): a failed compare-and-set. */
+  /** True for a compare-and-set that failed because the value differed (see `FailMeaning`). */
   readonly failed?: boolean;
-  /** The log position at which the system says it applied or read (strictly increasing over writes). */
+  /**
+   * Log position at which the system reports that it executed the operation. Strictly increasing
+   * for writes.
+   */
   readonly applied?: number;
-  /** The system's own partition, for models that span a partition's keys. */
+  /** The system's own partition, for models whose state spans all keys of a partition. */
   readonly partition?: PartitionKey;
-  /** Line of the call in the file it was read from, from 1. */
+  /** Line of the invocation in the history file, counting from 1. */
   readonly line?: number;
-  /** Where it was called; told to the reader, never used. So are the times. */
+  /** Node that received the call. Like the times below, it is used only for display. */
   readonly node?: string;
-  /** Since the start of the run, or since 1970. */
+  /** Time of the call, since the start of the run or since the Unix epoch. */
   readonly calledMs?: number;
   readonly returnedMs?: number;
 }
@@ -48,8 +55,9 @@ export interface Operation<Input = unknown, Output = unknown> {
 export type EventType = "invoke" | "ok" | "fail" | "info";
 
 /**
- * One line of a history. Either `input`/`output` are given, or Jepsen's `f`, `key` and `value`, which
- * stand for `input: {f, key, value}` in an invocation and for `output: value` in a completion.
+ * One event of a history. It has either `input` and `output`, or Jepsen's `f`, `key` and `value`.
+ * Jepsen's fields mean `input: {f, key, value}` in an invocation and `output: value` in a
+ * completion.
  */
 export interface HistoryEvent {
   readonly process: ProcessId;
@@ -62,31 +70,34 @@ export interface HistoryEvent {
   readonly applied?: number;
   readonly partition?: PartitionKey;
   readonly line?: number;
-  /** The node that was called. */
+  /** Node that received the call. */
   readonly node?: Json;
   readonly timeMs?: Json;
-  /** Jepsen's: nanoseconds since the start of the run. */
+  /** Jepsen's timestamp, in nanoseconds since the start of the run. */
   readonly time?: Json;
 }
 
 /**
- * What a `fail` completion says.
+ * Interpretation of a `fail` completion.
  *
- * - `did-not-happen`: the operation had no effect and says nothing (Jepsen, Knossos).
- * - `not-equal`: a failed compare-and-set is an observation: the state was not the expected one
- *   (Porcupine's etcd logs). Any other failed operation says nothing.
+ * - `did-not-happen`: the operation had no effect and is dropped (Jepsen, Knossos).
+ * - `not-equal`: a failed compare-and-set observed that the value differed from the expected one
+ *   (Porcupine's etcd logs). Other failed operations are dropped.
  */
 export type FailMeaning = "did-not-happen" | "not-equal";
 
 /**
- * What a completed read of null says.
+ * Interpretation of a completed read that returned null.
  *
- * - `unknown`: nothing, every value fits (Knossos).
- * - `absent`: the value was null, which is what a register holds before its first write.
+ * - `unknown`: the read matches any value (Knossos).
+ * - `absent`: the value was null, as it is in a register that has not been written.
  */
 export type NilMeaning = "unknown" | "absent";
 
-/** A history that can't be read. `line` counts from 1 and is absent when no line is to blame. */
+/**
+ * Error for a malformed history. `line` counts from 1 and is undefined if no single line is at
+ * fault.
+ */
 export class HistoryError extends Error {
   override name = "HistoryError";
   readonly line: number | undefined;
@@ -97,7 +108,7 @@ export class HistoryError extends Error {
   }
 }
 
-/** True iff the operation's outcome is known. */
+/** Returns whether the operation's outcome is known. */
 export function isKnown(operation: Operation): boolean {
   return operation.return !== undefined && operation.return !== null;
 }

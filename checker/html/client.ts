@@ -1,6 +1,7 @@
 /// <reference lib="dom" />
-// The page's script, embedded by its source text: it must use nothing from outside the function. Draws only what
-// is in view, so that ten thousand operations scroll like ten.
+// Browser script for the HTML report: a zoomable timeline drawn on a canvas. `startPage` is
+// embedded as source text, so it must not reference anything outside its own body. It draws only
+// the visible operations, which keeps large histories responsive.
 
 import type { PageData, PageOperation } from "./data.ts";
 
@@ -21,19 +22,22 @@ export function startPage(): void {
   const POINTS_MAX = 1500;
 
   const counterexample = new Set(data.counterexample);
-  /** With its place on the chart: ranks among what is shown, so that nothing hidden takes room. */
+  /**
+   * An operation with its chart coordinates. These are ranks among the displayed events, so hidden
+   * events leave no gaps.
+   */
   type Drawn = PageOperation & { from: number; to: number | undefined };
   const hits: Drawn[] = [];
   const hitIds = new Set<number>();
   let hitAt = -1;
   let operations: Drawn[] = [];
-  /** Rank on the chart -> event number. */
+  /** Event number for each rank on the chart. */
   let events: number[] = [];
   let lanes: { name: string; operations: Drawn[]; ends: number[] }[] = [];
   let laneOf = new Map<string, number>();
   let chain: Drawn[] = [];
   let span = 1;
-  /** View: leftmost rank, pixels a rank, vertical offset in pixels. */
+  /** Viewport: the leftmost rank, the pixels per rank, and the vertical offset in pixels. */
   let left = 0;
   let scale = 10;
   let top = 0;
@@ -55,7 +59,9 @@ export function startPage(): void {
     }
   };
 
-  /** Chooses what is shown: a partition or all, or the counterexample alone. */
+  /**
+   * Selects the operations to display: one partition, all partitions, or only the counterexample.
+   */
   function choose(part: number, only: boolean): void {
     const chosen = data.operations.filter((operation) =>
       only ? counterexample.has(operation.id) : part < 0 || operation.part === part
@@ -83,7 +89,7 @@ export function startPage(): void {
     for (const lane of lanes) {
       lane.operations.sort((a, b) => a.from - b.from);
       let latest = -1;
-      // Running maximum, so that the first bar in view is found by halving.
+      // A running maximum allows a binary search for the first visible bar.
       lane.ends = lane.operations.map((operation) =>
         latest = Math.max(latest, operation.to ?? Infinity)
       );
@@ -195,7 +201,7 @@ export function startPage(): void {
       const end = xOf(endOf(operation));
       const special = operation.id === data.blocked || hitIds.has(operation.id) ||
         operation === selected;
-      // At a coarse scale many bars share a pixel: one of them will do.
+      // When zoomed out, many bars fall on the same pixel. Draw only the first.
       if (!special && end - x < 1.5 && Math.floor(end) === lastPixel) continue;
       lastPixel = Math.floor(end);
       paintBar(operation, x, y, Math.max(end - x, 2));
@@ -230,7 +236,7 @@ export function startPage(): void {
         : colours.mark;
       context.stroke();
     }
-    // The text starts where the bar comes into view.
+    // Start the label at the visible part of the bar.
     const textFrom = Math.max(x, LABEL_WIDTH) + 5;
     const room = Math.min(x + long, width) - textFrom - 4;
     if (room >= TEXT_WIDTH_MIN) {
@@ -245,7 +251,7 @@ export function startPage(): void {
     context.globalAlpha = 1;
   }
 
-  /** The order found: a dot in each bar at the moment it may take effect, joined. */
+  /** Draws the linearization as a line through a possible linearization point of each operation. */
   function paintChain(right: number): void {
     let moment = -Infinity;
     const points: [number, number][] = [];
@@ -575,7 +581,7 @@ export function startPage(): void {
     if (operations.length > 40) goToBlocked();
   }
   paint();
-  // For tests: what a pointer would find, and what painting costs.
+  // Test hooks for locating an operation on the canvas and for measuring the cost of painting.
   page.pontoonPage = {
     paint,
     at: (id: number) => {

@@ -1,4 +1,4 @@
-// What the page shows, worked out beforehand: the page itself knows no model.
+// Precomputes the data for the HTML report, so that the browser script does not need the model.
 
 import { isKnown, type Operation } from "../history/types.ts";
 import {
@@ -9,22 +9,27 @@ import {
 } from "../models/model.ts";
 import type { PartitionVerdict, Verdict } from "../verdict/types.ts";
 
-/** Operations on one page at most; beyond it the page shows the partition that matters, from its start. */
+/**
+ * Maximum number of operations in a report. A larger history is reduced to the illegal partition,
+ * and then to a window that ends near the counterexample or starts at the beginning.
+ */
 export const PAGE_OPERATIONS_MAX = 50_000;
 
 export interface PageOperation {
   readonly id: number;
   readonly process: string;
-  /** Ranks in the record's order, so that gaps in its numbering take no room. */
+  /** Rank of the call among all events. Ranks remove the gaps between recorded positions. */
   readonly call: number;
-  /** Undefined: open-ended. */
+  /** Rank of the return, or undefined if the outcome is unknown. */
   readonly end?: number;
   readonly text: string;
   readonly line?: number;
   readonly part: number;
-  /** Place in its partition's order, from 0; absent if it has none. */
+  /**
+   * Zero-based index in the partition's linearization, or undefined if the operation is not in it.
+   */
   readonly place?: number;
-  /** The state after it, in that order. */
+  /** State after the operation in that linearization. */
   readonly state?: string;
 }
 
@@ -47,11 +52,11 @@ export interface PageData {
   readonly minimal?: boolean;
   readonly operations: readonly PageOperation[];
   readonly parts: readonly PagePart[];
-  /** The partition shown first; -1 for all. */
+  /** Index of the partition displayed initially, or -1 for all partitions. */
   readonly shown: number;
   readonly blocked?: number;
   readonly counterexample: readonly number[];
-  /** Why operations are missing from the page. */
+  /** Notice to display if some operations were omitted. */
   readonly omitted?: string;
 }
 
@@ -130,7 +135,7 @@ function selectIds(
   if (all.length <= PAGE_OPERATIONS_MAX) return all;
   const chosen = all.filter((id) => shown < 0 || partOf[id] === shown);
   if (chosen.length <= PAGE_OPERATIONS_MAX) return chosen;
-  // Around what matters: up to the last operation of the counterexample, or from the start.
+  // End the window shortly after the counterexample. Without one, start at the beginning.
   const last = Math.max(...always, -1);
   const end = last < 0 ? PAGE_OPERATIONS_MAX : chosen.findIndex((id) => id >= last) + 100;
   const window = chosen.slice(
@@ -149,7 +154,7 @@ function ranksOf(history: readonly Operation[], ids: readonly number[]): Map<num
   return new Map([...positions].sort((a, b) => a - b).map((position, rank) => [position, rank]));
 }
 
-/** Place and state of every operation that is in its partition's order. */
+/** Returns the index and resulting state of each operation in its partition's linearization. */
 function placesOf(
   history: readonly Operation[],
   model: AnyModel,
@@ -164,7 +169,8 @@ function placesOf(
     for (let place = 0; place < order.length; place++) {
       const id = order[place]!;
       state = model.step(state, history[id]!);
-      // A prefix of a sub-history may rest on responses that are open there.
+      // The prefix comes from a sub-history in which some operations are still open, so it may
+      // conflict with their recorded responses.
       if (state === undefined) break;
       places.set(id, { place, state: model.describeState(state) });
     }

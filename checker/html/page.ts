@@ -1,5 +1,4 @@
-// One self-contained page that shows a history and its verdict: no network, no library, fit to be attached to
-// a report.
+// Renders a history and its verdict as a self-contained HTML page with no external resources.
 
 import type { Operation } from "../history/types.ts";
 import type { AnyModel, AnyNondeterministicModel } from "../models/model.ts";
@@ -9,11 +8,11 @@ import { pageData } from "./data.ts";
 import { STYLE } from "./style.ts";
 
 export interface PageOptions {
-  /** Default: "History". */
+  /** Page title. Default: "History". */
   readonly title?: string;
 }
 
-/** The page's HTML. */
+/** Returns the HTML report for a history and its verdict. */
 export function renderPage(
   history: readonly Operation[],
   model: AnyModel | AnyNondeterministicModel,
@@ -22,7 +21,7 @@ export function renderPage(
 ): string {
   const title = options.title ?? "History";
   const data = pageData(history, model, verdict, title);
-  // "<" could end the script element.
+  // An unescaped "<" could close the script element.
   const json = JSON.stringify(data).replaceAll("<", "\\u003c");
   const verdictText: Readonly<Record<string, string>> = {
     linearizable: "Linearizable",

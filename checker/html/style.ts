@@ -1,4 +1,5 @@
-// The page's style sheet. Colours of the chart are variables, which the script reads.
+// Style sheet of the HTML report. The chart's colours are CSS variables that the browser script
+// reads.
 
 export const STYLE = `
 :root { color-scheme: light dark; --text: #1c2330; --dim: #667085; --page: #ffffff; --line: #e4e7ec;

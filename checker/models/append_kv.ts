@@ -1,5 +1,5 @@
-// A key-value store of strings with append. Every key starts as "". Partitioned by key.
-// `get` -> the string; `put` replaces it; `append` adds to its end. Porcupine's key-value model.
+// Porcupine's key-value model, partitioned by key. Values are strings and start empty. `get`
+// returns the value, `put` replaces it, and `append` extends it.
 
 import { isKnown } from "../history/types.ts";
 import { overCells } from "./cells.ts";
@@ -7,7 +7,7 @@ import type { Model } from "./model.ts";
 import { type AppendKvOperation, overReadTexts, readParts } from "./read_texts.ts";
 import { badFunction, show } from "./values.ts";
 
-/** Keys are independent, so one key's string is the state. */
+/** Creates the model. Keys are independent, so the state is the value of a single key. */
 export function appendKv(init = ""): Model<string, AppendKvOperation> {
   return {
     name: "append-kv",
@@ -25,7 +25,10 @@ export function appendKv(init = ""): Model<string, AppendKvOperation> {
   };
 }
 
-/** The same store as one state, without declaring that keys are independent: for comparing checkers. */
+/**
+ * Creates the same model with all keys in one state and no declared partitioning, for comparing
+ * checkers.
+ */
 export function appendKvWhole(init = ""): Model<unknown, AppendKvOperation> {
   return overCells<string, AppendKvOperation>({
     name: "append-kv-whole",
@@ -51,8 +54,9 @@ function step(state: string, operation: AppendKvOperation): string | undefined {
 }
 
 /**
- * An unknown append or put that no get's answer can be made up from can go: no get fits between it and the next put,
- * and whatever else does fits without it.
+ * Returns the indexes of operations of unknown outcome whose value cannot be part of any `get`
+ * result. They can be dropped: no `get` could succeed between such a write and the next `put`, and
+ * the other operations do not depend on the state.
  */
 function irrelevant(init: string, operations: readonly AppendKvOperation[]): readonly number[] {
   if (operations.every(isKnown)) return [];

@@ -1,6 +1,6 @@
-// Models over named cells that need not declare a partition: an operation says which cells it is about, and
-// its step is given those and no others. So operations that share no cell, not even through others,
-// can't affect one another, and the checker may take them apart (search/independence.ts).
+// Builds a model from named cells, such as keys, so that the checker can infer its partitions. Each
+// operation declares its cells, and its step receives only those cells. Operations that share no
+// cell, even transitively, are therefore independent (see `search/independence.ts`).
 
 import type { Operation } from "../history/types.ts";
 import type { Model } from "./model.ts";
@@ -9,15 +9,15 @@ export type CellName = string | number;
 
 export interface CellsSpec<Value, Op extends Operation> {
   readonly name: string;
-  /** Every cell whose value the operation may read or change, without repeats. */
+  /** Returns every cell that the operation may read or write, without duplicates. */
   cells(operation: Op): readonly CellName[];
   initial(cell: CellName): Value;
   /**
-   * The values of exactly the operation's cells, in the order of `cells`, after it; undefined if its response
-   * is impossible. Must not change `values`.
+   * Returns the new values of the operation's cells, in the order of `cells`, or undefined if the
+   * response is impossible. Must not mutate `values`.
    */
   step(values: readonly Value[], operation: Op): readonly Value[] | undefined;
-  /** Identifies a value. */
+  /** Returns a key that is equal for two values if and only if the values are equal. */
   hash(value: Value): string | number;
   observes?(operation: Op): boolean;
   validate?(operation: Op): string | undefined;
@@ -25,15 +25,19 @@ export interface CellsSpec<Value, Op extends Operation> {
   describeValue(value: Value): string;
 }
 
-/** Per cell, in order of first appearance, the number of its value; cells beyond the end hold 0: initial. */
+/**
+ * Value ID of each cell, in order of first use. Cells past the end of the array have their initial
+ * value.
+ */
 type State = readonly number[];
 
 const EMPTY: State = [];
-/** A cell's initial value, whatever it is. */
+/** Value ID that denotes a cell's initial value. */
 const INITIAL = 0;
 
 /**
- * The model. It numbers the values it meets and keeps them: use one instance for one history.
+ * Creates a model from `spec`. The model interns every value that it sees, so use one instance per
+ * history.
  */
 export function overCells<Value, Op extends Operation>(
   spec: CellsSpec<Value, Op>,
@@ -95,7 +99,7 @@ export function overCells<Value, Op extends Operation>(
     hash(state) {
       let hash = 0;
       for (let i = 0; i < state.length; i++) {
-        // Trailing initial values must not count: they may be absent.
+        // Skip initial values, because an equal state may omit them at the end of the array.
         if (state[i] === INITIAL) continue;
         let part = Math.imul(state[i]! + Math.imul(i + 1, 0x27d4eb2f), 0x9e3779b1);
         part = Math.imul(part ^ (part >>> 15), 0x85ebca6b);

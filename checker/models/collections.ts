@@ -1,4 +1,4 @@
-// Two small data types: a mutex and a first-in-first-out queue. One of them for each `key`.
+// Models of a mutex and a FIFO queue, with one independent object per `key`.
 
 import { isKnown, type Json, type Operation, type ProcessId } from "../history/types.ts";
 import { byKey } from "./keyed.ts";
@@ -13,14 +13,17 @@ export interface CollectionInput {
 
 export type CollectionOperation = Operation<CollectionInput, Json>;
 
-/** A boolean response constrains, anything else (the echoed value of Jepsen histories) does not. */
+/**
+ * Returns the response if it is a boolean. Other responses, such as Jepsen's echoed value, are
+ * ignored.
+ */
 export function says(operation: CollectionOperation): boolean | undefined {
   return isKnown(operation) && typeof operation.output === "boolean" ? operation.output : undefined;
 }
 
 /**
- * `acquire` and `release`. State: the holder, or null. Only the holder can release, unless `anyone` may
- * (a semaphore of one).
+ * Creates a mutex model with `acquire` and `release`. The state is the holder, or null. Only the
+ * holder can release the mutex, unless `anyone` is set, which makes it a binary semaphore.
  */
 export function mutex(
   options: { readonly anyone?: boolean } = {},
@@ -31,7 +34,7 @@ export function mutex(
     init: () => null,
     hash: (state) => (typeof state === "number" ? state : state === null ? "free" : `"${state}`),
     step(state, operation) {
-      // An answer "false" (or a failed cas-like try) says that it was not possible.
+      // A response of `false`, or a failure, shows that the operation was not possible.
       const refused = says(operation) === false || operation.failed === true;
       const possible = operation.input.f === "acquire"
         ? state === null
@@ -54,8 +57,9 @@ export function mutex(
 }
 
 /**
- * `enqueue` v, `dequeue` -> the oldest element, or null when empty (so null is no element). State: the
- * elements, oldest first.
+ * Creates a FIFO queue model with `enqueue` and `dequeue`. `dequeue` returns the oldest element, or
+ * null if the queue is empty, so null cannot be an element. The state lists the elements, oldest
+ * first.
  */
 export function fifoQueue(init: readonly Json[] = []): Model<readonly Json[], CollectionOperation> {
   const empties = (operation: CollectionOperation) =>
@@ -83,8 +87,8 @@ export function fifoQueue(init: readonly Json[] = []): Model<readonly Json[], Co
       return empties(operation) ? { kind: "empty" } : { kind: "dequeue", value: operation.output! };
     },
     irrelevant(operations) {
-      // An element that no response has shown only blocks those behind it. If an unknown
-      // dequeue took it, that one can go with it.
+      // An element that was never returned can only block later elements. If a dequeue of unknown
+      // outcome removed it, both operations can be omitted.
       const got = new Set(
         operations.filter((operation) => isKnown(operation) && operation.input.f === "dequeue")
           .map((operation) => valueKey(operation.output)),
@@ -98,7 +102,8 @@ export function fifoQueue(init: readonly Json[] = []): Model<readonly Json[], Co
     },
     tokens(operation) {
       const { f, value } = operation.input;
-      // An unknown dequeue may have taken anything; an initial element can't be removed.
+      // A dequeue of unknown outcome may have removed any element. Initial elements cannot be
+      // minimized away.
       if (f === "dequeue" && !isKnown(operation)) return undefined;
       if (empties(operation)) return [];
       const token = valueKey(f === "enqueue" ? value : operation.output);

@@ -1,7 +1,8 @@
-// A set of texts that is never changed in place: adding and removing give a new one that shares most of the old. Equal
-// sets have the same shape, whatever the order in which they came to be, so that comparing them is quick.
+// Persistent set of strings, implemented as a treap (Seidel and Aragon, "Randomized search trees",
+// 1996). An update returns a new set that shares most nodes with the old one.
 //
-// Source: Seidel and Aragon, "Randomized search trees" (1996); here an element's priority is its hash.
+// An element's priority is its hash, so equal sets have the same shape regardless of insertion
+// order. This makes comparison fast.
 
 interface Node {
   readonly text: string;
@@ -9,11 +10,11 @@ interface Node {
   readonly left: Node | undefined;
   readonly right: Node | undefined;
   readonly size: number;
-  /** Of all elements below, in any order. */
+  /** Sum of the priorities in this subtree, modulo `SUM_LIMIT`. */
   readonly sum: number;
 }
 
-/** Sums stay below this, so that size and sum together fit into one number. */
+/** Modulus of the sums, chosen so that a size and a sum fit in one number. */
 const SUM_LIMIT = 2 ** 30;
 
 export class ElementSet {
@@ -34,7 +35,7 @@ export class ElementSet {
     return this.#root?.size ?? 0;
   }
 
-  /** Equal sets have equal ones. */
+  /** Hash that is independent of insertion order. */
   get hash(): number {
     return hashOf(this.size, this.#root?.sum ?? 0);
   }
@@ -59,7 +60,7 @@ export class ElementSet {
     return areEqual(this.#root, other.#root);
   }
 
-  /** The first `count` in order. */
+  /** Returns the `count` smallest elements in order. */
   first(count: number): string[] {
     const texts: string[] = [];
     const visit = (node: Node | undefined) => {
@@ -73,7 +74,7 @@ export class ElementSet {
   }
 }
 
-/** The hash that an {@linkcode ElementSet} of these would have, without making it. */
+/** Returns the hash of the {@linkcode ElementSet} with these elements, without building it. */
 export function hashOfAll(texts: ReadonlySet<string>): number {
   let sum = 0;
   for (const text of texts) sum = (sum + priorityOf(text)) % SUM_LIMIT;
@@ -122,7 +123,7 @@ function insert(at: Node | undefined, text: string, priority: number): Node {
     : node(at.text, at.priority, at.left, insert(at.right, text, priority));
 }
 
-/** What comes before `text` and what comes after it. */
+/** Splits a tree into the elements less than `text` and those greater than `text`. */
 function split(at: Node | undefined, text: string): [Node | undefined, Node | undefined] {
   if (at === undefined) return [undefined, undefined];
   if (text < at.text) {
@@ -140,7 +141,7 @@ function remove(at: Node, text: string): Node | undefined {
     : node(at.text, at.priority, at.left, remove(at.right!, text));
 }
 
-/** All of `left` comes before all of `right`. */
+/** Merges two trees. Every element of `left` must be less than every element of `right`. */
 function merge(left: Node | undefined, right: Node | undefined): Node | undefined {
   if (left === undefined || right === undefined) return left ?? right;
   return isAbove(left, right)

@@ -1,11 +1,14 @@
-// Data types of which a system holds many, one for each key: a history of all of them is judged key by key.
+// Lifts the model of one object to many independent objects, so that a history is checked per key.
 
 import { withoutTuples } from "../history/tuples.ts";
 import type { Json, Operation, PartitionKey } from "../history/types.ts";
 import type { Model } from "./model.ts";
 import { canonical } from "./values.ts";
 
-/** The partition of operations without a key. No text of a key equals it. */
+/**
+ * Partition of operations without a key. It is a number, so it cannot collide with a key's JSON
+ * string.
+ */
 const NO_KEY = 0;
 
 function keyOf(operation: Operation): Json | undefined {
@@ -13,8 +16,9 @@ function keyOf(operation: Operation): Json | undefined {
 }
 
 /**
- * The model of one object as that of many: operations name theirs as `key`, or in each value, as Jepsen's independent
- * workloads do. Every object starts alike.
+ * Returns a model with one instance of `one` per key, each with the same initial state. An
+ * operation specifies its object in `key`, or in a `[key, value]` tuple as in Jepsen's
+ * `independent` workloads.
  */
 export function byKey<State, Op extends Operation>(one: Model<State, Op>): Model<State, Op> {
   return {

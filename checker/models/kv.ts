@@ -1,35 +1,37 @@
-// A key-value store with revisions, one key at a time: Pontoon's HTTP API, etcd's in spirit. Partitioned by
-// key. A revision grows with every change of its key (deletions included) and may skip numbers.
+// Model of single-key operations on a key-value store with revisions, such as Pontoon's HTTP API or
+// etcd. It is partitioned by key. Every change to a key, including deletion, increases its
+// revision, possibly by more than one.
 
 import { isKnown, type Json, type Operation } from "../history/types.ts";
 import type { Model } from "./model.ts";
 import { badFunction, equalValues, fieldsOf, show, UNSEEN, valueKey } from "./values.ts";
 
-/** One request about one key. */
+/** A request on a single key. */
 export interface KvInput {
   /**
-   * `cas` is a put whose `ifMatch` must be given. `touch` sets a present key's `ttl` anew: its revision
-   * changes, its value does not.
+   * Operation type. `cas` is a put that requires `ifMatch`. `touch` resets the TTL of an existing
+   * key, which changes its revision but not its value.
    */
   readonly f: "get" | "put" | "delete" | "cas" | "touch";
   readonly key: Json;
   readonly value?: Json;
-  /** `If-Match: "N"` (a revision) or `If-Match: *` (the key exists). */
+  /** Precondition `If-Match: "N"` (the key has that revision) or `If-Match: *` (the key exists). */
   readonly ifMatch?: number | "*";
-  /** `If-None-Match: *`: the key does not exist. */
+  /** Precondition `If-None-Match: *` (the key does not exist). */
   readonly ifNoneMatch?: true | "*";
-  /** Present (in any unit): the key may vanish by itself from then on. */
+  /** TTL in any unit. If it is set, the model allows the key to expire at any later time. */
   readonly ttl?: Json;
 }
 
 /**
- * The decided answer, as HTTP has it. Whatever is left out is not checked.
+ * A definite HTTP response. Omitted fields are not checked.
  *
- * - get: 200 with value and revision; 404; 304 with the revision
- * - put, cas: 201 (created) or 200 (replaced) with the new revision; 412
- * - delete: 200 with the deletion's revision; 404; 412
- * - touch: 200 with the new revision; 404; 412
- * - 412: `revision` is the current one, 0 when there is no such key
+ * - get: 200 with the value and revision; 304 with the revision; 404.
+ * - put, cas: 201 (created) or 200 (replaced) with the new revision; 412.
+ * - delete: 200 with the revision of the deletion; 404; 412.
+ * - touch: 200 with the new revision; 404; 412.
+ *
+ * With status 412, `revision` is the current revision, or 0 if the key does not exist.
  */
 export interface KvOutput {
   readonly status?: number;
@@ -39,22 +41,24 @@ export interface KvOutput {
 
 export type KvOperation = Operation<KvInput, KvOutput | null>;
 
-/** One key. Of an unknown write the revision is not known either, only that it is at least `lowest`. */
+/**
+ * State of one key. After a write of unknown outcome, only a lower bound on the revision is known.
+ */
 export interface Cell {
   readonly present: boolean;
   readonly value: Json;
-  /** *Invariant:* when `exact`, `lowest` is the revision; else it is one of lowest, lowest + 1, … */
+  /** Whether the revision is exactly `lowest`. Otherwise it is at least `lowest`. */
   readonly exact: boolean;
   readonly lowest: number;
-  /** Revisions it is known not to have, ascending, all above `lowest`. Empty when `exact`. */
+  /** Excluded revisions in ascending order, all greater than `lowest`. Empty if `exact` is true. */
   readonly not: readonly number[];
-  /** It may vanish at any time. */
+  /** Whether the key may expire at any time. */
   readonly mayExpire: boolean;
 }
 
 const NOTHING: readonly number[] = [];
 
-/** A key that was never written: any revision above 0 may come. */
+/** State of a key that has never been written. Its next revision may be any positive number. */
 export const ABSENT: Cell = {
   present: false,
   value: null,
@@ -64,7 +68,10 @@ export const ABSENT: Cell = {
   mayExpire: false,
 };
 
-/** With `init` {value, revision} every key starts with it; with null every key starts absent. */
+/**
+ * Creates the model. Every key starts with `init`, which is `{value, revision}`, or null for
+ * absent.
+ */
 export function kv(init: Json = null): Model<Cell, KvOperation> {
   const fields = fieldsOf(init);
   const initial: Cell = fields === undefined ? ABSENT : {
@@ -89,7 +96,8 @@ export function kv(init: Json = null): Model<Cell, KvOperation> {
       const revision = operation.output?.revision;
       if (revision === undefined) return false;
       if (statusOf(operation) === 412) return revision > 0 && state.lowest > revision;
-      // Revisions only grow: a write must exceed the present one, a read must not be behind it.
+      // Revisions only increase: a write needs a greater revision, and a read at least the current
+      // one.
       return operation.input.f === "get"
         ? state.lowest > revision
         : state.lowest > revision || (state.exact && state.lowest === revision);
@@ -98,7 +106,7 @@ export function kv(init: Json = null): Model<Cell, KvOperation> {
       if (general.present !== special.present) return false;
       if (!equalValues(general.value, special.value)) return false;
       if (special.mayExpire && !general.mayExpire) return false;
-      // A missing key's last revision only bounds the next one from below.
+      // The last revision of an absent key matters only as a lower bound on the next one.
       if (!general.present) return general.lowest <= special.lowest;
       if (general.exact) return special.exact && general.lowest === special.lowest;
       return general.lowest <= special.lowest &&
@@ -121,7 +129,9 @@ export function kv(init: Json = null): Model<Cell, KvOperation> {
   };
 }
 
-/** Unknown puts of values that no completed get returned: only that they are there can matter. */
+/**
+ * Replaces the value of each put of unknown outcome with `UNSEEN` if no completed get returned it.
+ */
 function blur(operations: readonly KvOperation[]): ReadonlyMap<number, KvOperation> {
   const read = new Set<string | number>();
   const unknown: number[] = [];
@@ -144,15 +154,17 @@ function blur(operations: readonly KvOperation[]): ReadonlyMap<number, KvOperati
 }
 
 /**
- * An unknown put of a value that was never read can go where the key stays there and no condition can rest on its revision:
- * then all it could have changed is a value and a revision that no answer knows.
+ * Returns the indexes of puts of unknown outcome that can be dropped. Such a put qualifies if its
+ * value was never read and no response depends on the key's existence or revision after it. Any
+ * deletion, TTL or failed condition in the history disables the optimization.
  */
 function irrelevant(operations: readonly KvOperation[]): readonly number[] {
   if (operations.every(isKnown)) return [];
   const read = new Set<string | number>();
   const told = new Set<number>();
   const expected = new Set<number>();
-  // From then on the key is there; before, only an answer that says so can need the put.
+  // The key certainly exists after this position. Earlier, a put may be needed to explain a
+  // response or condition that shows an existing key.
   let presentFrom = Infinity;
   let replaced = false;
   for (const operation of operations) {
@@ -183,7 +195,10 @@ function irrelevant(operations: readonly KvOperation[]): readonly number[] {
   );
 }
 
-/** Changes as puts without condition, whose answer does not say what was there; reads as such puts. */
+/**
+ * Converts an operation to an unconditional put or delete that produces the same state from any
+ * state.
+ */
 function beginning(operation: KvOperation): KvOperation | undefined {
   const { f, key, value, ttl } = operation.input;
   const status = statusOf(operation);
@@ -197,7 +212,7 @@ function beginning(operation: KvOperation): KvOperation | undefined {
     const lease = ttl === undefined ? {} : { ttl };
     return { ...operation, input: { f: "put", key, value: value!, ...lease }, output: revision };
   }
-  // Whether what was read may vanish is not told: it may.
+  // A read does not reveal whether the key has a TTL, so assume that it may expire.
   return output?.value === undefined ? undefined : {
     ...operation,
     input: { f: "put", key, value: output.value, ttl: 1 },
@@ -211,7 +226,7 @@ export function hashCell(cell: Cell): string {
   return `${cell.lowest}${flags}|${valueKey(cell.value)}`;
 }
 
-/** The operation's status; inferred where the answer has none. */
+/** Returns the operation's HTTP status, inferring it if the response has none. */
 export function statusOf(operation: KvOperation): number | undefined {
   const output = operation.output;
   if (output === null || output === undefined) {
@@ -230,14 +245,17 @@ function observes(operation: KvOperation): boolean {
   return status === 412 || status === 404;
 }
 
-/** One operation on one key. A cell that may have vanished is tried as it is first: that keeps more open. */
+/**
+ * Applies an operation to a key. Assumes expiry only if the operation is otherwise impossible,
+ * because a key that has not expired yet can still expire later.
+ */
 export function stepCell(cell: Cell, operation: KvOperation): Cell | undefined {
   const next = stepLive(cell, operation);
   if (next !== undefined || !cell.mayExpire) return next;
   return stepLive(expired(cell), operation);
 }
 
-/** The cell after it vanished by itself. */
+/** Returns the state of the key after it expires. */
 export function expired(cell: Cell): Cell {
   return { ...ABSENT, lowest: cell.lowest };
 }
@@ -256,7 +274,7 @@ function stepLive(cell: Cell, operation: KvOperation): Cell | undefined {
     return revision === undefined ? cell : withRevision(cell, revision);
   }
   if (status === 412) return conditionFails(cell, operation.input, revision);
-  // A missing key is 404 for these whatever their condition.
+  // Delete and touch return 404 for a missing key regardless of their condition.
   if ((f === "delete" || f === "touch") && status === 404) return cell.present ? undefined : cell;
   const matched = conditionHolds(cell, operation.input);
   if (matched === undefined) return undefined;
@@ -271,7 +289,10 @@ function stepLive(cell: Cell, operation: KvOperation): Cell | undefined {
   return written(matched, true, operation.input.value ?? null, revision, mayExpire);
 }
 
-/** The cell after a change, with the given revision or any that exceeds the present one. */
+/**
+ * Returns the state after a write, or undefined if `revision` is too low. An undefined `revision`
+ * means any greater revision.
+ */
 function written(
   before: Cell,
   present: boolean,
@@ -287,7 +308,7 @@ function written(
   return { present, value, exact: true, lowest: revision, not: NOTHING, mayExpire };
 }
 
-/** The cell known to have this revision, or undefined if it can't. */
+/** Constrains the key to have `revision`. Returns undefined if that is impossible. */
 export function withRevision(cell: Cell, revision: number): Cell | undefined {
   if (!cell.present) return undefined;
   if (cell.exact) return cell.lowest === revision ? cell : undefined;
@@ -295,7 +316,7 @@ export function withRevision(cell: Cell, revision: number): Cell | undefined {
   return { ...cell, exact: true, lowest: revision, not: NOTHING };
 }
 
-/** The cell known not to have this revision, or undefined if it must. */
+/** Constrains the key not to have `revision`. Returns undefined if that is impossible. */
 export function withoutRevision(cell: Cell, revision: number): Cell | undefined {
   if (!cell.present || revision < cell.lowest || cell.not.includes(revision)) return cell;
   if (cell.exact) return cell.lowest === revision ? undefined : cell;

@@ -1,6 +1,8 @@
-// One partition of a key-value store as one state: single-key requests as in kv.ts, and transactions
-// {if, then, else} over several keys, all with revisions out of one growing sequence (strict
-// serializability of the partition). Partitioned by the operation's own `partition`, or its keys' one.
+// Model of one partition of a transactional key-value store, for checking strict serializability
+// within the partition. It supports the single-key requests of `kv.ts` and etcd-style
+// `{if, then, else}` transactions. All revisions come from one increasing sequence.
+//
+// An operation belongs to its recorded `partition`, or otherwise to the partition of its keys.
 
 import { isKnown, type Json, type Operation } from "../history/types.ts";
 import type { NondeterministicModel } from "./model.ts";
@@ -9,7 +11,7 @@ import { type Comparison, type RevisionRef, Revisions } from "./revisions.ts";
 import { placeByKeys } from "./txn_places.ts";
 import { badFunction, canonical, equalValues, fieldsOf, show } from "./values.ts";
 
-/** A missing key's revisions count as 0; its value compares false, except by `!=`. */
+/** A transaction condition. A missing key has revision 0, and only `!=` is true of its value. */
 export type TxnCompare =
   | {
     readonly target: "revision" | "createRevision";
@@ -31,7 +33,10 @@ export type TxnStep =
   | { readonly kind: "delete"; readonly key: string }
   | { readonly kind: "deleteRange"; readonly start: string; readonly end: string };
 
-/** Fields left out are not checked. A get's `revision` is 0, or its `found` false, for a missing key. */
+/**
+ * Result of one step. Omitted fields are not checked. A missing key has `revision` 0 or `found`
+ * false.
+ */
 export interface TxnStepResult {
   readonly found?: boolean;
   readonly value?: Json;
@@ -50,7 +55,9 @@ export interface TxnInput {
 
 export interface TxnOutput {
   readonly succeeded?: boolean;
-  /** The revision of everything the transaction changed: above every earlier one of the partition. */
+  /**
+   * Revision of all the transaction's writes. It exceeds every earlier revision in the partition.
+   */
   readonly revision?: number;
   readonly results?: readonly TxnStepResult[];
 }
@@ -65,13 +72,16 @@ interface Entry {
   readonly mayExpire: boolean;
 }
 
-/** Immutable once returned. */
+/** State of the partition. It is immutable once a step has returned it. */
 interface State {
   readonly entries: ReadonlyMap<string, Entry>;
   readonly revisions: Revisions;
 }
 
-/** `init`: map of key to {value, revision}, or null. */
+/**
+ * Creates the model. `init` maps each initial key to `{value, revision}`, or is null for an empty
+ * store.
+ */
 export function kvTxn(init: Json = null): NondeterministicModel<State, KvTxnOperation> {
   const initial = initialState(init);
   const single = kv();
@@ -134,7 +144,7 @@ function hashState(state: State): string {
   return `${entries.sort().join(" ")} ${state.revisions.hash()}`;
 }
 
-/** The keys that it can touch; undefined if they are a range of them. */
+/** Returns the keys that the operation may access, or undefined if it accesses a range. */
 function touchedKeys(operation: KvTxnOperation): ReadonlySet<string> | undefined {
   const steps = isTxn(operation) ? stepsOf(operation) : [];
   return steps.some(({ kind }) => kind === "deleteRange") ? undefined : namedKeys(operation);
@@ -152,7 +162,7 @@ function stepsOf({ input }: TxnOperation): TxnStep[] {
   return [...input.then ?? [], ...input.else ?? []];
 }
 
-/** The state, and what it may have become by keys expiring that the operation could notice. */
+/** Returns `state` and every state that results from the expiry of some of `keys`. */
 function spontaneous(state: State, keys: ReadonlySet<string> | undefined): State[] {
   let states = [state];
   for (const [key, entry] of state.entries) {
@@ -166,7 +176,7 @@ function spontaneous(state: State, keys: ReadonlySet<string> | undefined): State
   return states;
 }
 
-/** A state being changed. */
+/** Mutable copy of a state, used while computing a step. */
 class Draft {
   readonly entries: Map<string, Entry>;
   readonly revisions: Revisions;
@@ -177,8 +187,9 @@ class Draft {
   }
 
   /**
-   * The next revision: the one that the response names, or an unknown one. Undefined if impossible. A change of a
-   * `key` alone may share it with changes of others.
+   * Allocates the next revision: `revision` if the response reported it, otherwise a symbolic one.
+   * Returns undefined if `revision` is impossible. A single-key write passes `key`, and may share
+   * its revision with writes to other keys.
    */
   take(revision: number | undefined, key?: string): RevisionRef | undefined {
     if (revision === undefined) return this.revisions.takeUnknown(key);
@@ -218,7 +229,7 @@ function txnSteps(state: State, operation: TxnOperation): State[] {
     }
   }
   if (output.succeeded === true) return results;
-  // The first comparison that fails may be any of them.
+  // Branch on which comparison is the first to fail.
   for (let failing = 0; failing < compares.length; failing++) {
     const draft = new Draft(state);
     const fits = compares.slice(0, failing + 1).every((compare, i) =>
@@ -229,7 +240,7 @@ function txnSteps(state: State, operation: TxnOperation): State[] {
   return results;
 }
 
-/** Narrows the draft to where the comparison has this truth. False if nowhere. */
+/** Constrains the draft so that the comparison evaluates to `truth`. Returns false if it cannot. */
 function compareIs(draft: Draft, compare: TxnCompare, truth: boolean): boolean {
   const entry = draft.entries.get(compare.key);
   if (compare.target === "exists") return ((entry !== undefined) === compare.exists) === truth;
@@ -259,7 +270,7 @@ function compareValues(a: Json, operator: Comparison, b: Json): boolean {
   return operator === "<" ? order < 0 : order > 0;
 }
 
-/** UTF-8 byte order, which is code point order. */
+/** Compares strings by code point, which is the same as UTF-8 byte order. */
 function compareText(a: string, b: string): number {
   const left = [...a];
   const right = [...b];
@@ -271,7 +282,10 @@ function compareText(a: string, b: string): number {
   return left.length - right.length;
 }
 
-/** Whether a branch leaves something else than it finds. Without a put, keys only go: those at its start decide. */
+/**
+ * Returns whether the steps modify the state. Without a put, no key is added, so it is enough to
+ * test each deletion against the initial state.
+ */
 function changesAny(draft: Draft, steps: readonly TxnStep[]): boolean {
   return steps.some((step) => {
     if (step.kind === "get") return false;
@@ -287,10 +301,12 @@ function keysWithin(draft: Draft, start: string, end: string): string[] {
   );
 }
 
-/** Runs one branch; later steps see earlier ones. False if the response does not fit. */
+/**
+ * Executes the steps of one branch in order. Returns false if the response contradicts the results.
+ */
 function runBranch(draft: Draft, steps: readonly TxnStep[], output: TxnOutput): boolean {
-  // A branch that changes nothing and whose revision is hidden leaves no trace: txnObserves counts on it, and a store may
-  // give it no revision at all.
+  // A branch that changes nothing and reports no revision must leave the state unchanged.
+  // `txnObserves` relies on this, and a store need not allocate a revision for such a branch.
   const silent = output.revision === undefined && !changesAny(draft, steps);
   const revision = silent ? 0 : draft.take(output.revision);
   if (revision === undefined) return false;
@@ -383,7 +399,10 @@ function conditionFails(
   return input.ifMatch !== "*" && draft.revisions.refute(entry.revision, "=", input.ifMatch);
 }
 
-/** A transaction that changes nothing still takes a revision; only one that hides it is a pure observer. */
+/**
+ * Returns whether the transaction is read-only. One that reports a revision is not, because it
+ * advances the revision sequence.
+ */
 function txnObserves(operation: TxnOperation): boolean {
   const { input, output } = operation;
   const reads = (steps: readonly TxnStep[] | undefined) =>

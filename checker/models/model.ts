@@ -1,186 +1,217 @@
-// The contract between a model and the checker. A model is a handful of pure functions over an immutable
-// state; everything optional here makes checking faster or its words plainer, never different.
+// Interface between a model (a sequential specification) and the checker. A model is a few pure
+// functions over an immutable state. The optional hints speed up the check or improve its
+// explanations. If they meet their contracts, they do not change the verdict.
 
 import type { Json, Operation, PartitionKey } from "../history/types.ts";
 
-/** What the queue check needs to know of an operation (see search/queue.ts). */
+/** An operation as seen by the queue fast path (`search/queue.ts`). */
 export type QueueAccess =
   | { readonly kind: "enqueue" | "dequeue"; readonly value: Json }
-  /** `unanswered`: a dequeue that may have taken anything, or nothing. */
+  /** `unanswered` is a dequeue of unknown outcome, which may or may not have removed an element. */
   | { readonly kind: "empty" | "unanswered" };
 
-/** What the set check needs to know of an operation (see search/set.ts). Elements are named by their texts. */
+/**
+ * An operation as seen by the set fast path (`search/set.ts`). Elements are canonical JSON strings.
+ */
 export type SetAccess =
   | { readonly kind: "add"; readonly element: string }
   | { readonly kind: "read"; readonly elements: ReadonlySet<string> };
 
-/** What some operations say of one thing. */
+/** Projection of a history onto one subject, such as a single element of a set. */
 export interface Aspect {
   readonly about: string;
-  /** In the list that was given. */
+  /** Indexes of the projected operations in the original array. */
   readonly positions: readonly number[];
-  /** Those operations, with nothing else in their answers. */
+  /**
+   * The projected operations, with everything unrelated to the subject removed from their
+   * responses.
+   */
   readonly operations: readonly Operation[];
 }
 
-/** What an operation says of a single value: which it found, and which it left there, each if it tells. */
+/**
+ * The value that an operation observed (`found`) and the value after it (`left`), each if known.
+ */
 export interface Flow {
   readonly found?: Json;
   readonly left?: Json;
 }
 
-/** What the zone check needs to know of an operation (Gibbons and Korach; see search/zones.ts). */
+/** An operation as seen by the register fast path (Gibbons and Korach; `search/zones.ts`). */
 export type RegisterAccess =
   | { readonly kind: "write"; readonly value: Json }
   | { readonly kind: "read"; readonly value: Json };
 
 interface ModelBase<State, Op extends Operation> {
   readonly name: string;
-  /** The state before the first operation. */
+  /** Returns the initial state. */
   init(): State;
   /**
-   * A string or number that two states share only if they are equal, or may share if `equal` is given.
+   * Returns a hash of the state. Unless the model defines `equal`, distinct states must have
+   * distinct hashes.
    */
   hash(state: State): string | number;
-  /** Needed only if `hash` may collide. */
+  /** Compares two states. Required only if `hash` can collide. */
   equal?(a: State, b: State): boolean;
   /**
-   * Splits the history: operations with different keys must not affect one another (Herlihy and Wing's
-   * locality, Horn and Kroening's P-compositionality). Without it everything is one partition.
+   * Returns the operation's partition. Operations in different partitions must not affect each
+   * other (Herlihy and Wing's locality; Horn and Kroening's P-compositionality). Default: a single
+   * partition.
    */
   partition?(operation: Op): PartitionKey;
   /**
-   * Tells operations what only the whole history does, so that `partition` finds it in each: same operations, same
-   * places. Called once, before anything else; calling it again on what it gave changes nothing.
+   * Annotates operations with information that requires the entire history, for use by `partition`.
+   * Must return the same operations at the same indexes, and must be idempotent. It runs before the
+   * history is partitioned.
    */
   place?(history: readonly Op[]): readonly Op[];
   /**
-   * For models without `partition`: the parts of the state that `step` looks at or changes for this operation,
-   * and no others, whatever the state. Lets the checker find independent partitions by itself. Don't
-   * write it by hand: `overCells` gives a model that can't but keep to it.
+   * Returns the parts of the state that `step` may read or write for this operation, in any state.
+   * The checker uses them to infer partitions if the model has no `partition`. Use `overCells`,
+   * which enforces this contract, instead of implementing it directly.
    */
   cells?(operation: Op): readonly (string | number)[];
   /**
-   * True only if the operation leaves every state as it is (in a state where it is possible at all): a
-   * read, a failed compare-and-set. Lets the search take it as soon as it fits.
+   * Returns true only if the operation never changes the state, like a read or a failed
+   * compare-and-set. The search linearizes such an operation as soon as it is possible.
    */
   observes?(operation: Op): boolean;
   /**
-   * True only if the operation can as well take effect at once wherever it leaves the state as it is: whatever can
-   * follow it later can follow without it. Observers are such operations; so are changes whose result is never seen.
-   * Default: `observes`.
+   * Returns true only if the operation can safely be linearized immediately in any state that it
+   * leaves unchanged, because no later operation needs it. This holds for observers and for writes
+   * whose result is never read. Default: `observes`.
    */
   early?(operation: Op): boolean;
-  /** The state from which fewest operations are possible: what leads to it is tried last. */
+  /** The state that permits the fewest operations. Transitions into it are tried last. */
   readonly poorest?: State;
   /**
-   * A model for one partition's operations that has fewer states, and allows exactly the same orders of them. The
-   * search runs on it; `describeState` speaks of its states.
+   * Returns a model with fewer states that permits exactly the same orders of these operations,
+   * which form one partition. The search uses that model, including its `describeState`.
    */
   narrowed?(operations: readonly Op[]): AnyModel;
   /**
-   * True only if the operation is impossible in this state and in every state that can follow it.
+   * Returns true only if the operation is impossible in this state and in every state reachable
+   * from it.
    */
   hopeless?(state: State, operation: Op): boolean;
   /**
-   * True only if every sequence of operations possible from `special` is possible from `general`, and in
-   * each pair of states so reached the one covers the other again.
+   * Returns true only if `general` simulates `special`: every sequence of operations that is
+   * possible from `special` is possible from `general`, and the resulting states are in the same
+   * relation.
    */
   covers?(general: State, special: State): boolean;
   /**
-   * Which operations of unknown outcome no completed response can depend on: if the history is
-   * linearizable with some of them, it must be so without any of them. Gets one partition's operations;
-   * returns positions in that array.
+   * Returns the indexes of operations of unknown outcome that can be dropped from one partition. If
+   * the history is linearizable with some of them, it must also be linearizable with none of them.
    */
   irrelevant?(operations: readonly Op[]): readonly number[];
   /**
-   * Replacements for operations of unknown outcome, by position, that no completed response can tell from
-   * what they replace: so that many become equal, and equal ones are tried once. An unknown write of a
-   * value that was never read may as well have written any other such value.
+   * Returns replacements, by index, for operations of unknown outcome. No completed response may be
+   * able to distinguish a replacement from the original. The search tries equal operations only
+   * once, so it helps to give all writes of unknown outcome whose value was never read the same
+   * value.
    */
   blur?(operations: readonly Op[]): ReadonlyMap<number, Op>;
   /**
-   * The operation as plain register access, if its response reveals nothing else; `initialValue` must be
-   * given too. Every operation of a partition must be one for the zone check to apply.
+   * Describes the operation as a plain register read or write, or returns undefined if its response
+   * reveals more. The zone check applies if `initialValue` is set and every operation in the
+   * partition has such a description.
    */
   access?(operation: Op): RegisterAccess | undefined;
   readonly initialValue?: Json;
   /**
-   * For models whose state is one value, `initialValue` at first: what the operation found and left. Of unknown outcome:
-   * what it can have left. What it only may have found is not to be told.
+   * Returns the value that the operation observed and the value after it, for models whose state is
+   * a single value that starts as `initialValue`. For an unknown outcome, return only the value
+   * that it may have written.
    */
   flow?(operation: Op): Flow | undefined;
   /**
-   * The operation as plain use of a queue that starts empty; undefined if its response reveals something else. Every operation of a partition must be one for the queue check to apply.
+   * Describes the operation as an access to an initially empty queue, or returns undefined if its
+   * response reveals more. The queue check applies if every operation in the partition has such a
+   * description.
    */
   queueAccess?(operation: Op): QueueAccess | undefined;
-  /** The same for a set that starts empty and only grows. */
+  /**
+   * Describes the operation as an access to an initially empty, grow-only set. Otherwise like
+   * `queueAccess`.
+   */
   setAccess?(operation: Op): SetAccess | undefined;
   /**
-   * Two operations of one partition share it only if `step` can't tell them apart. Default: their input and response as
-   * text, which takes longer.
+   * Returns a key that two operations in a partition share only if `step` treats them identically.
+   * Default: the JSON of the input and response, which is slower.
    */
   identity?(operation: Op): string | number;
   /**
-   * Parts of one partition's operations, each of which must be linearizable by itself if all together are. An illegal one
-   * makes a short proof.
+   * Returns projections of one partition's operations. Each projection must be linearizable if the
+   * partition is, so an illegal projection is a short counterexample.
    */
   aspects?(operations: readonly Op[]): Iterable<Aspect>;
-  /** True if `step` looks at more than input, response and outcome: at who called. */
+  /**
+   * Whether `step` depends on the calling process in addition to the input, response and outcome.
+   */
   readonly usesProcess?: boolean;
-  /** A guess of the operation's place among its partition's; tried first, trusted never. */
+  /**
+   * Returns a sort key that estimates the operation's position in the linearization. It is only a
+   * hint.
+   */
   order?(operation: Op): number | undefined;
   /**
-   * What an operation is about, for minimizing: removing every operation about one token (and whatever
-   * shares another token with one of them, and so on) must keep a linearizable history linearizable.
-   * `undefined`: the operation is about everything.
+   * Returns the values that the operation involves, for minimizing counterexamples. Removing all
+   * operations that are connected through shared tokens must keep a linearizable history
+   * linearizable. Returns undefined if the operation may involve any value.
    */
   tokens?(operation: Op): readonly (string | number)[] | undefined;
   /**
-   * True only if the operation is possible in every state and leads from all to the same one: a plain write.
-   * Lets minimizing forget what came before it.
+   * Returns true only if the operation is possible in every state and always produces the same
+   * state, like a plain write. The minimizer can then drop earlier operations.
    */
   resets?(operation: Op): boolean;
   /**
-   * For an operation that tells the whole state after it: one in its place that is possible at the start, and after
-   * which whatever could follow this one is possible. A read of 5 becomes a write of 5. Default: the operation
-   * itself if it `resets`.
+   * Returns a replacement for an operation that determines the entire state after it. The
+   * replacement must be possible in the initial state and permit everything that could follow the
+   * original. For example, a read of 5 becomes a write of 5. Default: the operation itself if it
+   * `resets`.
    */
   beginning?(operation: Op): Op | undefined;
-  /** Says what is wrong with an operation this model can't judge, or nothing. */
+  /** Returns an error message if the model does not support the operation, otherwise undefined. */
   validate?(operation: Op): string | undefined;
-  /** One line, for people: `put("a", 1) -> 201 @7`. */
+  /** Returns a human-readable line, such as `put("a", 1) -> 201 @7`. */
   describe(operation: Op): string;
   describeState(state: State): string;
 }
 
-/** A model with one next state at most. */
+/** A deterministic model: each operation leads to at most one next state. */
 export interface Model<State = unknown, Op extends Operation = Operation>
   extends ModelBase<State, Op> {
   /**
-   * The state after the operation took effect with the response it got, or `undefined` if this response
-   * is impossible in `state`. With an unknown outcome (`isKnown(operation)` is false) any response goes.
-   * Must not change `state`, nor return `undefined` as a state.
+   * Returns the state after the operation, or undefined if its response is impossible in `state`.
+   * If the outcome is unknown (`isKnown(operation)` is false), any response is allowed. Must not
+   * mutate `state`, and must not use undefined as a state.
    */
   step(state: State, operation: Op): State | undefined;
 }
 
-/** A model where one operation can lead to several states, none meaning that it is impossible. */
+/**
+ * A model in which an operation can lead to several states. An empty result means that it is
+ * impossible.
+ */
 export interface NondeterministicModel<State = unknown, Op extends Operation = Operation>
   extends ModelBase<State, Op> {
   steps(state: State, operation: Op): readonly State[];
 }
 
-// Models are stored and passed without their type parameters: an operation's shape is `validate`'s matter. TypeScript
-// can't say "of some State and Op": with `unknown`, no model would be one, for `step` takes its own kinds only.
-// deno-lint-ignore no-explicit-any -- a model is used with the operations of its own only
+// Models are stored and passed with their type parameters erased, and `validate` checks the shape
+// of operations at run time. TypeScript has no existential types, and `unknown` would reject every
+// model because `step` accepts only its own types.
+// deno-lint-ignore no-explicit-any -- each model receives only its own operations
 type Some = any;
 export type AnyModel = Model<Some, Some>;
 export type AnyNondeterministicModel = NondeterministicModel<Some, Some>;
 
 /**
- * The deterministic model over sets of states (the power-set construction), so that one search serves
- * both kinds. An observer stays one: it only ever narrows the set.
+ * Converts a nondeterministic model to a deterministic one over sets of states (the powerset
+ * construction), so that one search handles both kinds. An observer remains an observer, because it
+ * can only shrink the set.
  */
 export function determinize(model: AnyNondeterministicModel): AnyModel {
   const key = (state: unknown) => JSON.stringify(model.hash(state));
@@ -225,7 +256,10 @@ export function determinize(model: AnyNondeterministicModel): AnyModel {
   };
 }
 
-/** The model's members with `this` bound, so that they can be spread. */
+/**
+ * Copies the model's members, including inherited ones, with methods bound so that they can be
+ * spread.
+ */
 function bound<T extends object>(model: T): T {
   const result: Record<string, unknown> = {};
   for (
@@ -242,12 +276,12 @@ function bound<T extends object>(model: T): T {
   return result as T;
 }
 
-/** Either kind as the search wants it. */
+/** Returns the model itself if it is deterministic, otherwise its determinized form. */
 export function deterministic(model: AnyModel | AnyNondeterministicModel): AnyModel {
   return "steps" in model ? determinize(model) : model;
 }
 
-/** The history as `model` wants to see it. */
+/** Applies the model's `place` preprocessing, if it has any. */
 export function placed(
   history: readonly Operation[],
   model: AnyModel | AnyNondeterministicModel,

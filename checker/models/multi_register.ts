@@ -1,14 +1,15 @@
-// Several registers, read and written together in one step; a `key` names one such group of many. State: a map of name to
-// value.
-// Input: {f: "txn", value: [["read", k, null], ["write", k, v], …]}; output: the same list with the values
-// that the reads saw. Knossos' multi-register.
+// Knossos's multi-register model: several registers that are read and written atomically. The state
+// maps names to values, and each `key` has an independent group of registers.
+//
+// The input is `{f: "txn", value: [["read", k, null], ["write", k, v], …]}`. The output is the same
+// list with the results of the reads filled in.
 
 import { isKnown, type Json, type Operation } from "../history/types.ts";
 import { byKey } from "./keyed.ts";
 import type { Model } from "./model.ts";
 import { canonical, equalValues, fieldsOf, show, valueKey } from "./values.ts";
 
-/** A read's value left out of the response says nothing about it. */
+/** One read or write. A read whose value is omitted from the response matches any value. */
 type Access = readonly [kind: string, name: Json, value?: Json];
 
 export interface MultiRegisterInput {
@@ -23,7 +24,7 @@ type State = ReadonlyMap<string | number, Json>;
 const READS: ReadonlySet<string> = new Set(["read", "r"]);
 const WRITES: ReadonlySet<string> = new Set(["write", "w"]);
 
-/** Registers absent from `init` start as null. */
+/** Creates the model. Registers that are not in `init` start as null. */
 export function multiRegister(
   init: Readonly<Record<string, Json>> = {},
 ): Model<State, MultiRegisterOperation> {

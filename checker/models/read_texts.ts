@@ -1,5 +1,6 @@
-// The append-kv model for one recorded history: of all strings only those matter that some get returned, or that are
-// the beginning of one. All others are one state, from which no get can succeed until the next put.
+// State-space reduction for the append-kv model, specialized to one history. Only strings that are
+// a prefix of some `get` result need to be distinguished. All other strings collapse into one
+// state, in which no `get` can succeed until the next `put`.
 
 import { isKnown, type Json, type Operation } from "../history/types.ts";
 import type { Model } from "./model.ts";
@@ -13,23 +14,29 @@ export interface AppendKvInput {
 
 export type AppendKvOperation = Operation<AppendKvInput, string>;
 
-/** No get returned a string that begins like this one. */
+/** State for any string that is not a prefix of a `get` result. */
 const UNREAD = -1;
 
-/** The texts [from, to) begin alike, for `length` characters: that beginning is the state. */
+/**
+ * A prefix, represented as the first `length` characters shared by the sorted results in [from,
+ * to).
+ */
 interface Beginning {
   readonly from: number;
   readonly to: number;
   readonly length: number;
 }
 
-/** States are numbers of beginnings. Holds no string but those of the history. */
+/**
+ * Implicit trie over the `get` results. Interns prefixes as integer states without copying any
+ * strings.
+ */
 class Beginnings {
-  /** What gets returned, sorted, each once: those with a common beginning stand together, the shortest first. */
+  /** Distinct `get` results in sorted order, so that results with a common prefix are adjacent. */
   readonly #texts: readonly string[];
   readonly #numberOf: ReadonlyMap<string, number>;
   readonly #all: Beginning[] = [];
-  /** By place and length, as one number. */
+  /** State of each known prefix, keyed by a combination of its `from` and `length`. */
   readonly #known = new Map<number, number>();
   readonly #lengthMax: number;
 
@@ -39,7 +46,7 @@ class Beginnings {
     this.#lengthMax = this.#texts.reduce((most, text) => Math.max(most, text.length), 0);
   }
 
-  /** A number of a text that some get returned. */
+  /** Returns the index of a string that some `get` returned. */
   numberOf(text: string): number {
     return this.#numberOf.get(text)!;
   }
@@ -48,7 +55,7 @@ class Beginnings {
     return this.#extend(0, this.#texts.length, 0, text);
   }
 
-  /** The state after `text` was added to the end. */
+  /** Returns the state after appending `text`. */
   append(state: number, text: string): number {
     if (state === UNREAD) return UNREAD;
     const { from, to, length } = this.#all[state]!;
@@ -61,7 +68,7 @@ class Beginnings {
     return text.length === length && this.#numberOf.get(text) === from;
   }
 
-  /** Whether the state is how `text` begins. */
+  /** Returns whether the state is a prefix of `text`. */
   mayBecome(state: number, text: string): boolean {
     if (state === UNREAD) return false;
     const { from, to } = this.#all[state]!;
@@ -75,7 +82,7 @@ class Beginnings {
     return show(this.#texts[from]!.slice(0, length));
   }
 
-  /** Among the texts [from, to), those that go on with `added` at `length`. */
+  /** Returns the state for the results in [from, to) that contain `added` at offset `length`. */
   #extend(from: number, to: number, length: number, added: string): number {
     const end = length + added.length;
     const first = this.#firstWhere(from, to, (text) => text.slice(length, end) >= added);
@@ -100,7 +107,7 @@ class Beginnings {
   }
 }
 
-/** The texts from whose puts and appends a get's answer can be made up. */
+/** Values of puts and appends that can be part of some `get` result. */
 interface ReadParts {
   readonly puts: ReadonlySet<string>;
   readonly appends: ReadonlySet<string>;
@@ -119,7 +126,7 @@ export function readParts(init: string, operations: readonly AppendKvOperation[]
   const sorted = [...answersOf(operations)].sort();
   for (let i = 0; i < sorted.length; i++) {
     const text = sorted[i]!;
-    // The next one says all that this one does.
+    // Skip a prefix of the next result, which yields the same parts and more.
     if (sorted[i + 1]?.startsWith(text)) continue;
     const reached = new Uint8Array(text.length + 1);
     const left: number[] = [];
@@ -159,7 +166,7 @@ function lengthsOf(texts: ReadonlySet<string>): readonly number[] {
   return [...lengths];
 }
 
-/** The model of one key that starts as `init`, for these operations and no others. */
+/** Returns a model of one key with initial value `init`. It is valid only for these operations. */
 export function overReadTexts(
   init: string,
   operations: readonly AppendKvOperation[],
@@ -187,7 +194,8 @@ export function overReadTexts(
     early({ input: { f, value } }) {
       return f === "get" || !(f === "put" ? read.puts : read.appends).has(value as string);
     },
-    // The text does not begin with what is there, nor with any put.
+    // A `get` can never succeed if neither the current state nor any put value is a prefix of its
+    // result.
     hopeless: (state, operation) =>
       operation.input.f === "get" && isKnown(operation) &&
       !beginnings.mayBecome(state, operation.output!) &&

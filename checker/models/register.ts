@@ -1,5 +1,9 @@
-// A register, with and without compare-and-set, one for each `key`. State: its value, any JSON.
-// `read` -> the value (without an output it says nothing); `write` v; `cas` [from, to] -> done, or a failure that shows it was not `from`.
+// Models of a register with and without compare-and-set (CAS), one per `key`. The state is any JSON
+// value.
+//
+// - `read` returns the value. A read without an output matches any value.
+// - `write` sets the value.
+// - `cas [from, to]` either succeeds, or fails and thereby shows that the value was not `from`.
 
 import { isKnown, type Json, type Operation } from "../history/types.ts";
 import { byKey } from "./keyed.ts";
@@ -14,12 +18,15 @@ export interface RegisterInput {
 
 export type RegisterOperation = Operation<RegisterInput, Json>;
 
-/** A read's response is `output`; a cas fails with `failed: true` or the output `false`. */
+/** Creates a model of a read-write register with initial value `init`. */
 export function register(init: Json = null): Model<Json, RegisterOperation> {
   return model("register", ["read", "write"], init);
 }
 
-/** {@linkcode register} with `cas`. */
+/**
+ * Creates a {@linkcode register} that also supports `cas`. A CAS fails with `failed: true` or
+ * output `false`.
+ */
 export function casRegister(init: Json = null): Model<Json, RegisterOperation> {
   return model("cas-register", ["read", "write", "cas"], init);
 }
@@ -28,12 +35,12 @@ function casPair(operation: RegisterOperation): readonly [Json, Json] {
   return operation.input.value as unknown as readonly [Json, Json];
 }
 
-/** A read whose value is not known, or was not recorded. */
+/** Returns whether a read's result is unknown or was not recorded. */
 function saysNothing(operation: RegisterOperation): boolean {
   return !isKnown(operation) || operation.output === undefined;
 }
 
-/** A cas that was answered "no": an observation that the value was not the expected one. */
+/** Returns whether a CAS failed because the value differed from the expected one. */
 function refused(operation: RegisterOperation): boolean {
   return isKnown(operation) && (operation.failed === true || operation.output === false);
 }
@@ -64,7 +71,8 @@ function model(
     access(operation): RegisterAccess | undefined {
       const { f, value } = operation.input;
       if (f === "read") {
-        // A read that says nothing fits anywhere: a zone could not express that, a dropped one need not.
+        // The zone check cannot represent a completed read that matches any value. It drops reads
+        // of unknown outcome, so those are fine.
         if (isKnown(operation) && operation.output === undefined) return undefined;
         return { kind: "read", value: operation.output ?? null };
       }
@@ -88,7 +96,7 @@ function model(
       const { f, value } = operation.input;
       if (f === "read") return saysNothing(operation) ? [] : [valueKey(operation.output)];
       if (f === "write") return [valueKey(value)];
-      // A refusal can rest on any other value, so it is about all of them.
+      // A failed CAS may depend on any other value.
       return refused(operation) ? undefined : casPair(operation).map(valueKey);
     },
     validate(operation) {
@@ -115,7 +123,10 @@ function model(
   });
 }
 
-/** Values below this fit into one small number with what is done to them, a cas' two as well. */
+/**
+ * Bound on the integers that `identity` packs, together with the operation type, into one small
+ * number.
+ */
 const SMALL = 1 << 12;
 
 function identity(operation: RegisterOperation): string | number {
@@ -130,7 +141,7 @@ function identity(operation: RegisterOperation): string | number {
   const kind = refused(operation) ? 2 : 3;
   const small = numbered(kind, from, to);
   if (small !== undefined) return small;
-  // Texts are told apart by their lengths.
+  // The length prefix keeps the concatenation unambiguous.
   const first = String(valueKey(from));
   return `${kind}${first.length} ${first}${valueKey(to)}`;
 }
@@ -151,12 +162,13 @@ function beginning(operation: RegisterOperation): RegisterOperation | undefined 
 }
 
 /**
- * An unknown cas can go if nothing ever makes the value that it expects.
+ * Returns the indexes of operations of unknown outcome that can be dropped:
  *
- * A value that nothing needs can go, too. After an unknown write of it the next operation that took effect must be a
- * write (or nothing): no read and no successful cas fits, and no unknown cas leads from it to a needed value.
- * A refused cas does fit (the value is not its `from`), so with one of those among the operations none of
- * these is dropped.
+ * - Any read.
+ * - A CAS whose expected value can never be in the register.
+ * - A write or CAS of a value that no completed operation needs, either directly or through a chain
+ *   of CAS operations of unknown outcome. Only another write could usefully follow it. A failed CAS
+ *   could also depend on such a value, so this rule applies only if the history has no failed CAS.
  */
 function irrelevant(init: Json, operations: readonly RegisterOperation[]): readonly number[] {
   const unknown: number[] = [];
@@ -192,7 +204,7 @@ function irrelevant(init: Json, operations: readonly RegisterOperation[]): reado
   });
 }
 
-/** Adds to `values` whatever can be reached from them. */
+/** Extends `values` to its transitive closure under `pairs`. */
 function spread(
   values: Set<string | number>,
   pairs: readonly (readonly [from: string | number, to: string | number])[],
@@ -212,7 +224,10 @@ function spread(
   }
 }
 
-/** Unknown writes of values that no read returned and no cas, refused or not, started from. */
+/**
+ * Replaces the value of each write of unknown outcome with `UNSEEN` if no read returned it and no
+ * CAS expected it.
+ */
 function blur(operations: readonly RegisterOperation[]): ReadonlyMap<number, RegisterOperation> {
   const mentioned = new Set<string | number>();
   const unknown: number[] = [];

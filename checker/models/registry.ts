@@ -1,4 +1,4 @@
-// The built-in models by name, as the command line and workers know them.
+// Registry of the built-in models, which the command line and worker threads look up by name.
 
 import { parseJson } from "../history/numbers.ts";
 import type { Json } from "../history/types.ts";
@@ -13,7 +13,7 @@ import { set } from "./set.ts";
 import { bank, counter, totalQueue } from "./totals.ts";
 import { fieldsOf, show } from "./values.ts";
 
-/** A model by name with its initial value: what a worker can be told in a message. */
+/** Serializable reference to a built-in model and its initial value. */
 export interface ModelReference {
   readonly name: string;
   readonly init?: Json;
@@ -40,7 +40,11 @@ const FACTORIES: Readonly<Record<string, Factory>> = {
 
 export const MODEL_NAMES: readonly string[] = Object.keys(FACTORIES);
 
-/** @throws TypeError when there is no such model, or it can't start from `init`. */
+/**
+ * Creates the built-in model that `reference` names.
+ *
+ * @throws TypeError if the model does not exist or `init` is invalid for it.
+ */
 export function modelNamed(reference: ModelReference): AnyModel | AnyNondeterministicModel {
   const factory = FACTORIES[reference.name];
   if (factory === undefined) {
@@ -50,8 +54,8 @@ export function modelNamed(reference: ModelReference): AnyModel | AnyNondetermin
 }
 
 /**
- * Reads `cas-register`, `cas-register(init=0)`, `multi-register(init={x:0,y:0})`: names in the value may
- * go without quotes.
+ * Parses a reference such as `cas-register`, `cas-register(init=0)` or
+ * `multi-register(init={x:0,y:0})`.
  */
 export function parseModelReference(text: string): ModelReference {
   const match = /^\s*([\w-]+)\s*(?:\(\s*init\s*=([\s\S]*)\))?\s*$/.exec(text);
@@ -60,7 +64,9 @@ export function parseModelReference(text: string): ModelReference {
   return init === undefined ? { name: name! } : { name: name!, init: parseLooseJson(init) };
 }
 
-/** JSON in which names (object keys and plain words) may go without quotes. */
+/**
+ * Parses JSON in which object keys and single-word strings may be unquoted, and `nil` means null.
+ */
 export function parseLooseJson(text: string): Json {
   const quoted = text.replace(
     /"(?:[^"\\]|\\.)*"|-?\d[\w.+-]*|[A-Za-z_][\w-]*/g,

@@ -1,14 +1,19 @@
-// The revisions of one partition while some are not known. Every change takes a revision above all earlier
-// ones, but changes of single keys may share one with each other: a store may write them down together. A
-// change of unknown outcome takes an unseen one, a symbol. Symbols form a chain in the order of
-// their changes, with bounds that are kept consistent, so that seeing one narrows the others.
+// Symbolic tracking of a partition's revisions, using interval constraint propagation.
+//
+// Every write gets a revision greater than all earlier ones, except that single-key writes to
+// different keys may share a revision, because a store may batch them. A write whose revision was
+// not observed gets a symbol. Symbols form a chain in write order, so observing one of them narrows
+// the bounds of the others.
 
-/** An exact revision (>= 0), or the symbol `-(position + 1)` in the chain. */
+/** An exact revision (>= 0), or `-(i + 1)` for the symbol at index `i` of the chain. */
 export type RevisionRef = number;
 
-/** *Invariant:* lowest <= highest, neither is in `not`; along the chain both grow, strictly but between sharers. */
+/**
+ * An unobserved revision. Invariant: `lowest <= highest`, and neither is in `not`. Both bounds
+ * increase along the chain, strictly unless the writes may share a revision.
+ */
 interface Symbol {
-  /** What it was taken for, if that was a change of this key alone. */
+  /** Key that was written, or undefined if the write was a transaction. */
   readonly key: string | undefined;
   lowest: number;
   highest: number;
@@ -24,11 +29,13 @@ const NEGATED: Readonly<Record<Comparison, (revision: number) => [Comparison, nu
   ">": (revision) => ["<", revision + 1],
 };
 
-/** Mutable while a step is being computed; clone before going two ways. */
+/**
+ * Constraints on a partition's revisions. Methods mutate the object, so clone it before branching.
+ */
 export class Revisions {
-  /** Newest revision that is certain, below every symbol to come. */
+  /** Latest exact revision, which is a lower bound for future symbols. */
   #last: number;
-  /** The keys whose changes took it; empty if it belongs to one change of any number of keys. */
+  /** Keys whose single-key writes share `#last`. Empty if a transaction owns that revision. */
   #lastKeys: readonly string[];
   #symbols: Symbol[];
 
@@ -42,7 +49,10 @@ export class Revisions {
     return new Revisions(this.#last, this.#symbols, this.#lastKeys);
   }
 
-  /** Takes a known revision for a change, of `key` alone if given. False if earlier ones forbid it. */
+  /**
+   * Records a write at a known revision; `key` marks a single-key write. Returns false on a
+   * contradiction.
+   */
   take(revision: number, key?: string): boolean {
     if (revision < this.#last + this.#gapFrom(key)) return false;
     const newest = this.#symbols.at(-1);
@@ -53,7 +63,7 @@ export class Revisions {
     return this.#settle();
   }
 
-  /** Takes an unknown revision. */
+  /** Records a write at an unknown revision and returns its symbol. */
   takeUnknown(key?: string): RevisionRef {
     const newest = this.#symbols.at(-1);
     const lowest = Math.max(
@@ -65,7 +75,7 @@ export class Revisions {
     return -this.#symbols.length;
   }
 
-  /** Makes `ref comparison revision` hold. False if it can't. */
+  /** Adds the constraint `ref comparison revision`. Returns false if it is unsatisfiable. */
   require(ref: RevisionRef, comparison: Comparison, revision: number): boolean {
     if (ref >= 0) return holds(ref, comparison, revision);
     const symbol = this.#symbols[-ref - 1]!;
@@ -79,13 +89,16 @@ export class Revisions {
     return this.#settle();
   }
 
-  /** Makes `ref comparison revision` not hold. False if it must. */
+  /** Adds the negation of `ref comparison revision`. Returns false if it is unsatisfiable. */
   refute(ref: RevisionRef, comparison: Comparison, revision: number): boolean {
     const [negated, bound] = NEGATED[comparison](revision);
     return this.require(ref, negated, bound);
   }
 
-  /** Narrows every symbol to what its neighbours leave. False if one has nothing left. */
+  /**
+   * Propagates bounds along the chain in both directions. Returns false if an interval becomes
+   * empty.
+   */
   #settle(): boolean {
     const symbols = this.#symbols;
     for (let i = 0; i < symbols.length; i++) {
@@ -112,8 +125,9 @@ export class Revisions {
   }
 
   /**
-   * Drops what no longer matters, and returns how the remaining references are to be read: symbols that
-   * have one value left become exact, those without a reference go, unless an earlier one has a reference.
+   * Simplifies the chain and returns a function that maps old references to new ones. A symbol with
+   * one possible value becomes exact. An unreferenced symbol is dropped unless an earlier symbol is
+   * retained.
    */
   compact(referenced: ReadonlySet<RevisionRef>): (ref: RevisionRef) => RevisionRef {
     const refs = this.#symbols.map((symbol) =>
@@ -136,7 +150,7 @@ export class Revisions {
     return shares ? 0 : 1;
   }
 
-  /** `revision` was taken for certain. */
+  /** Advances `#last` to `revision`, unless it is already greater. */
   #passed(revision: number, key: string | undefined): void {
     if (revision < this.#last) return;
     const kept = revision === this.#last && this.#gapFrom(key) === 0 ? this.#lastKeys : [];
@@ -161,7 +175,7 @@ export class Revisions {
   }
 }
 
-/** How far apart the revisions of a change and the next one are at least. */
+/** Returns the minimum difference between the revisions of two consecutive writes. */
 function gap(key: string | undefined, nextKey: string | undefined): number {
   return key === undefined || nextKey === undefined || key === nextKey ? 1 : 0;
 }

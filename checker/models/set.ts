@@ -1,4 +1,4 @@
-// A set of JSON values, one for each `key`.
+// Model of a set of JSON values, with one independent set per `key`.
 
 import { isKnown, type Json, type Operation } from "../history/types.ts";
 import { type CollectionOperation, describe, says } from "./collections.ts";
@@ -7,10 +7,10 @@ import { byKey } from "./keyed.ts";
 import type { Aspect, Model } from "./model.ts";
 import { badFunction, canonical, show } from "./values.ts";
 
-/** Elements of a state that are told. */
+/** Maximum number of elements listed in the description of a state. */
 const SHOWN_MAX = 20;
 
-/** What a read returned, worked out once: a search may try it in many states. */
+/** Cache of each read's elements and hash, because the search may try a read in many states. */
 const reads = new WeakMap<Operation, { readonly elements: ReadonlySet<string>; hash: number }>();
 
 function seenBy(
@@ -24,7 +24,7 @@ function seenBy(
   return seen;
 }
 
-/** Whether the set is what a read returned. */
+/** Returns whether the set equals the result of the read. */
 function holds(state: ElementSet, operation: CollectionOperation): boolean {
   const { elements, hash } = seenBy(operation);
   if (hash !== state.hash) return false;
@@ -33,8 +33,9 @@ function holds(state: ElementSet, operation: CollectionOperation): boolean {
 }
 
 /**
- * `add` v and `remove` v (a boolean response tells whether it changed the set), `contains` v -> boolean,
- * `read` -> the elements in any order. State: the elements' canonical texts.
+ * Creates the model. `add` and `remove` may return a boolean that reports whether the set changed.
+ * `contains` returns a boolean, and `read` returns the elements in any order. The state holds the
+ * elements as canonical JSON strings.
  */
 export function set(init: readonly Json[] = []): Model<ElementSet, CollectionOperation> {
   const initial = ElementSet.of(init.map(canonical));
@@ -104,14 +105,17 @@ export function set(init: readonly Json[] = []): Model<ElementSet, CollectionOpe
   };
 }
 
-/** How the partition of a single element begins. */
+/** Prefix of the partition key for a single element. */
 const ELEMENT = "element ";
 
 function isElement(partition: unknown): partition is string {
   return typeof partition === "string" && partition.startsWith(ELEMENT);
 }
 
-/** Where no read shows the whole set, each element is judged by itself: no answer depends on two of them. */
+/**
+ * Gives each element a separate partition if its set is never read in full, so that elements are
+ * independent.
+ */
 function apart(history: readonly CollectionOperation[]): readonly CollectionOperation[] {
   const name = ({ input: { key, value } }: CollectionOperation) =>
     `${ELEMENT}${canonical(key === undefined ? [value!] : [value!, key])}`;
@@ -125,8 +129,9 @@ function apart(history: readonly CollectionOperation[]): readonly CollectionOper
 }
 
 /**
- * An unknown add can go if no completed read saw its element and no response tells whether it was there:
- * with the element in the set, every read up to its removal would be impossible.
+ * Returns the indexes of adds of unknown outcome whose element appears in no completed read and no
+ * boolean response. They can be dropped, because no read could succeed while the element was in the
+ * set.
  */
 function irrelevantAdds(operations: readonly CollectionOperation[]): readonly number[] {
   const needed = new Set<string>();
@@ -146,7 +151,9 @@ function irrelevantAdds(operations: readonly CollectionOperation[]): readonly nu
   );
 }
 
-/** What a history says of one element: with the others it would be legal, so it must be without them. */
+/**
+ * Projects the history onto each element. If the history is linearizable, so is every projection.
+ */
 function* byElement(operations: readonly CollectionOperation[]): Generator<Aspect> {
   const whole: number[] = [];
   const own = new Map<string, number[]>();

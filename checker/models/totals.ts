@@ -1,5 +1,5 @@
-// Workloads of Jepsen that are no data types: what they ask of a history is that it adds up. Each is judged as there, by
-// facts that hold in every order, and not for linearizability.
+// Aggregate checkers for Jepsen's bank, counter and total-queue workloads. As in Jepsen, each
+// checks invariants that must hold in every order, and does not check linearizability.
 
 import {
   HistoryError,
@@ -14,7 +14,7 @@ import { badFunction, canonical, fieldsOf, show } from "./values.ts";
 interface Input {
   readonly f: string;
   readonly value?: Json;
-  /** Why this operation is impossible. */
+  /** Description of the violation, set by `place` if this operation breaks an invariant. */
   readonly flaw?: string;
 }
 
@@ -23,7 +23,7 @@ type TotalOperation = Operation<Input, Json>;
 interface Totals {
   readonly name: string;
   readonly functions: readonly string[];
-  /** What is wrong with single operations, by their places. */
+  /** Returns a description of each violation, keyed by operation index. */
   flaws(history: readonly TotalOperation[]): ReadonlyMap<number, string>;
   validate?(operation: TotalOperation): string | undefined;
 }
@@ -63,9 +63,10 @@ function judgedByFacts({ name, functions, flaws, validate }: Totals): Model<null
 }
 
 /**
- * `transfer` {from, to, amount}, `read` -> {account: balance, …}: each read must show the whole sum, and no debt.
+ * Creates the bank checker. `transfer` takes `{from, to, amount}`, and `read` returns the balance
+ * of each account. Every read must show the expected total and no negative balance.
  *
- * @param total default: what the first read shows
+ * @param total Expected sum of the balances. Default: the sum in the first read.
  */
 export function bank(total?: number): Model<null, TotalOperation> {
   const balancesOf = (operation: TotalOperation) =>
@@ -99,8 +100,9 @@ export function bank(total?: number): Model<null, TotalOperation> {
 }
 
 /**
- * `add` n, `read` -> the sum: at least what was added for certain before the read was called, at most what was asked for
- * before it was answered. Negative additions count the other way round.
+ * Creates the counter checker. A `read` must include every `add` that was acknowledged before the
+ * read was called, and may include any `add` that was called before the read returned. Negative
+ * amounts move the opposite bound.
  */
 export function counter(init = 0): Model<null, TotalOperation> {
   return judgedByFacts({
@@ -112,7 +114,7 @@ export function counter(init = 0): Model<null, TotalOperation> {
         { at: operation.call, rank: 0, i },
         ...isKnown(operation) ? [{ at: operation.return!, rank: 1, i }] : [],
       ]).sort((a, b) => a.at - b.at || a.rank - b.rank);
-      // A call may take effect at any time from now on; an answer says that it has.
+      // An add may take effect at any time after its call, and has taken effect once it returns.
       let [added, taken] = [0, 0];
       let [least, most] = [init, init];
       const since = new Map<number, readonly [from: number, to: number]>();
@@ -144,8 +146,9 @@ export function counter(init = 0): Model<null, TotalOperation> {
 }
 
 /**
- * `enqueue` v, `dequeue` -> v, `drain` -> [v, …], in any order. Only values that were enqueued are dequeued, and after a
- * drain that follows the last enqueue, each of them was. A value may be dequeued twice.
+ * Creates the total-queue checker for `enqueue`, `dequeue` and `drain`. Every dequeued value must
+ * have been enqueued. If a drain follows the last enqueue, every acknowledged value must have been
+ * dequeued. Reordering and duplicates are allowed.
  */
 export function totalQueue(): Model<null, TotalOperation> {
   const takenBy = (operation: TotalOperation): readonly Json[] => {
@@ -174,7 +177,7 @@ export function totalQueue(): Model<null, TotalOperation> {
         if (operation.input.f === "drain" && isKnown(operation)) {
           isDrained ||= operation.call > lastEnqueue;
         }
-        // Who got no answer may have taken something along.
+        // A dequeue or drain of unknown outcome may have removed elements.
         if (operation.input.f !== "enqueue" && !isKnown(operation)) mayHide = true;
         for (const element of takenBy(operation).map(canonical)) {
           taken.add(element);

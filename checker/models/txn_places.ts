@@ -1,9 +1,10 @@
-// Which partition an operation belongs to whose own record does not tell: one of unknown outcome has no answer, and
-// answers are what names partitions. A key is of one partition, and so is everything in one transaction.
+// Infers the partition of operations that do not record one. Only responses report the partition,
+// so operations of unknown outcome lack it. The inference assumes that each key, and all keys of a
+// transaction, belong to one partition.
 
 import { HistoryError, type Operation } from "../history/types.ts";
 
-/** Keys known to be of one partition, as a forest of parents. */
+/** Union-find structure over keys that are known to share a partition. */
 class Groups {
   readonly #parents = new Map<string, string>();
   readonly #partitions = new Map<string, string | number>();
@@ -23,7 +24,7 @@ class Groups {
     if (from !== to) this.#parents.set(from, to);
   }
 
-  /** False if the keys are known to be of another partition. */
+  /** Assigns the key's group to `partition`. Returns false if it already has a different one. */
   place(key: string, partition: string | number): boolean {
     const root = this.find(key);
     const known = this.#partitions.get(root);
@@ -31,7 +32,7 @@ class Groups {
     return known === undefined || known === partition;
   }
 
-  /** Of keys that no answer placed: a name of their own. */
+  /** Returns the partition of the key's group, or a synthetic name if no response reported one. */
   partitionOf(key: string): string | number {
     const root = this.find(key);
     return this.#partitions.get(root) ?? `keys with ${JSON.stringify(root)}`;
@@ -39,11 +40,12 @@ class Groups {
 }
 
 /**
- * The history with every operation's `partition`, as long as some operation has one: taken from other operations on
- * the same keys, or on keys that a transaction ties to them. Where none has one, all are taken for one partition's.
+ * Fills in each missing `partition` from operations on the same keys, or on keys connected to them
+ * by transactions. If no operation has a partition, returns the history unchanged, as a single
+ * partition.
  *
- * @param keysOf the keys that an operation names, not those that it may find in a range
- * @throws HistoryError where that does not tell.
+ * @param keysOf Returns the keys that an operation names explicitly, excluding ranges.
+ * @throws HistoryError if a partition cannot be inferred.
  */
 export function placeByKeys<Op extends Operation>(
   history: readonly Op[],

@@ -1,15 +1,15 @@
-// JSON values as keys and as text. Two values are equal iff their keys are.
+// Helpers for comparing, hashing and displaying JSON values.
 
 import type { Json } from "../history/types.ts";
 
-/** A primitive that identifies `value`: itself for numbers, a tagged string otherwise. */
+/** Returns a primitive that is equal for two values if and only if the values are equal. */
 export function valueKey(value: Json | undefined): string | number {
   if (typeof value === "number") return value === 0 ? 0 : value;
   if (typeof value === "string") return `"${value}`;
   return canonical(value ?? null);
 }
 
-/** JSON text with object keys sorted. Undefined counts as null. */
+/** Returns canonical JSON, with object keys sorted and undefined treated as null. */
 export function canonical(value: Json | undefined): string {
   if (value === undefined || value === null) return "null";
   if (typeof value !== "object") return JSON.stringify(value);
@@ -21,17 +21,17 @@ export function canonical(value: Json | undefined): string {
   return `{${fields.join(",")}}`;
 }
 
-/** Stands for a value that no response mentions; see `Model.blur`. */
+/** Placeholder for any value that appears in no response. See `Model.blur`. */
 export const UNSEEN: Json = { "a value nobody saw": "\u0000".repeat(8) };
 
 export function equalValues(a: Json | undefined, b: Json | undefined): boolean {
   return a === b || valueKey(a) === valueKey(b);
 }
 
-/** Longest text of one value in a description, in characters. */
+/** Number of characters above which a displayed value is abbreviated. */
 const SHOWN_LENGTH_MAX = 60;
 
-/** A value for people: JSON, shortened in the middle. */
+/** Formats a value as JSON for display, eliding the middle of a long value. */
 export function show(value: Json | undefined): string {
   const text = value === undefined ? "nothing" : canonical(value);
   if (text.length <= SHOWN_LENGTH_MAX) return text;
@@ -39,14 +39,14 @@ export function show(value: Json | undefined): string {
   return `${text.slice(0, half)}…${text.slice(-half)}`;
 }
 
-/** Narrow to an object with fields, or undefined. */
+/** Returns `value` if it is a non-array object, otherwise undefined. */
 export function fieldsOf(value: unknown): { readonly [key: string]: Json | undefined } | undefined {
   return typeof value === "object" && value !== null && !Array.isArray(value)
     ? value as { readonly [key: string]: Json | undefined }
     : undefined;
 }
 
-/** Validates `input.f`: a message if it is not one of `functions`. */
+/** Returns an error message if `input.f` is not one of `functions`. */
 export function badFunction(input: unknown, functions: readonly string[]): string | undefined {
   const f = fieldsOf(input)?.f;
   if (typeof f === "string" && functions.includes(f)) return undefined;

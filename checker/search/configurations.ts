@@ -1,14 +1,20 @@
-// The set of configurations the search has been to: (state, known operations done, optional ones done).
-// One is covered by another with the same state, the same known operations and no more optional ones.
-// Everything lives in pages of integers, so that millions cost neither objects nor copies.
+// Cache of visited search configurations (Lowe's memoization). A configuration consists of the
+// model state and the sets of linearized known and optional operations. A cached configuration
+// covers a new one if it has the same state and known operations, and a subset of its optional
+// operations.
+//
+// Records are stored in `Int32Array` pages, so millions of them cause no garbage collection or
+// copying.
 
 const PAGE_LENGTH = 1 << 16;
-/** Most sets stay small: each page is four times as long as the one before, up to the full length. */
+/**
+ * Length of the first page. Most caches stay small, so page lengths quadruple up to `PAGE_LENGTH`.
+ */
 const PAGE_LENGTH_FIRST = 1 << 9;
 const HEADER_LENGTH = 6;
 const BUCKETS_FIRST = 128;
 
-/** Pages to use again, so that many small searches allocate once. */
+/** Pool of reusable pages, which saves allocations across many small searches. */
 export class PagePool {
   readonly #free: Int32Array[] = [];
 
@@ -25,16 +31,16 @@ export class PagePool {
 }
 
 /**
- * Record: next in bucket (page, offset), hash, state, known (first word << 8 … see below), words.
+ * Chained hash table of configurations. Each record has this layout, in 32-bit words:
  *
- * | offset | what |
- * | --- | --- |
- * | 0, 1 | next record of the bucket: page + 1 (0: none), offset |
- * | 2 | hash |
- * | 3 | state |
- * | 4 | number of known words; their first word's position is implied by the hash's equality check on 5 |
- * | 5 | position of the first known word |
- * | 6… | known words, then all optional words |
+ * ```text
+ * 0, 1  next record in the bucket: page index + 1 (0 if none), and offset
+ * 2     hash
+ * 3     state
+ * 4     number of stored words of the known-operations bitset
+ * 5     index of the first stored word
+ * 6…    those words, followed by all words for optional operations
+ * ```
  */
 export class Configurations {
   readonly #pool: PagePool;
@@ -48,7 +54,9 @@ export class Configurations {
   #mask = BUCKETS_FIRST - 1;
   #count = 0;
 
-  /** The words about optional operations are bits, or with `areCounts` how many of each kind were used. */
+  /**
+   * Optional operations are recorded as a bitset or, if `areCounts` is set, as a count per class.
+   */
   constructor(pool: PagePool, optionalWords: number, areCounts = false) {
     this.#pool = pool;
     this.#optionalLength = optionalWords;
@@ -65,10 +73,10 @@ export class Configurations {
   }
 
   /**
-   * Adds a configuration unless one that covers it is there. `known[from, to)` are the words of the known
-   * bitset that may differ from all-ones before and zero after.
+   * Adds a configuration unless a cached one covers it. Only `known[from, to)` is stored: earlier
+   * words of the bitset must be all ones, and later words zero.
    *
-   * @returns false if it was covered.
+   * @returns False if the configuration was covered.
    */
   add(
     hash: number,
@@ -96,7 +104,7 @@ export class Configurations {
     return true;
   }
 
-  /** Gives the memory back. The set must not be used afterwards. */
+  /** Returns the pages to the pool. The cache must not be used afterwards. */
   release(): void {
     this.#pool.give(this.#pages);
     this.#pages.length = 0;

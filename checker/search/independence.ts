@@ -1,11 +1,11 @@
-// Finds partitions that a model did not declare. Two operations are tied if they share a cell; what is not tied,
-// even through others, can't affect one another, because a step is given its own cells only. So the
-// state is a product, and the history is linearizable iff each part is (Herlihy and Wing's locality).
+// Infers partitions with union-find over the cells that operations access. A step sees only its own
+// cells, so operations in different connected components cannot affect each other. The history is
+// therefore linearizable if and only if each component is (Herlihy and Wing's locality).
 
 import type { Operation, PartitionKey } from "../history/types.ts";
 import type { AnyModel } from "../models/model.ts";
 
-/** A partition function for these operations, or undefined if the model names no cells. */
+/** Returns a partition function for these operations, or undefined if the model has no `cells`. */
 export function findIndependent(
   model: AnyModel,
   operations: readonly Operation[],
@@ -31,7 +31,7 @@ export function findIndependent(
   }
   return (operation) => {
     const [cell] = model.cells!(operation);
-    // An operation about no cell affects nothing and can stand by itself.
+    // An operation without cells is independent of all others.
     return cell === undefined ? "" : find(cell);
   };
 }

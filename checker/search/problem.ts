@@ -1,47 +1,51 @@
-// One partition of a history laid out for the search: operations sorted by call, their calls and returns
-// as one list of entries, operations of unknown outcome apart.
+// Encodes one partition of a history as integer arrays for the search. Operations with a known
+// outcome are sorted by call, and their calls and returns form one list of entries. Operations of
+// unknown outcome are called optional and are stored separately.
 
 import { isKnown, type Operation } from "../history/types.ts";
 import type { AnyModel } from "../models/model.ts";
 import { classify } from "./states.ts";
 
 /**
- * Entries are numbered from 1 in the record's order; 0 is the list's head and end. At equal positions calls
- * come before returns: such operations are concurrent.
+ * An encoded partition. Entries are numbered from 1 in recorded order, and entry 0 is the list's
+ * sentinel. At equal positions, calls precede returns, which makes those operations concurrent.
  */
 export interface Problem {
-  /** The given model, or a narrower one for these operations. */
+  /** The original model, or its `narrowed` form for these operations. */
   readonly model: AnyModel;
-  /** Known operations by call, then the optional ones by call. Everything below is indexed like it. */
+  /**
+   * Known operations by call, then optional operations by call. The per-operation arrays use these
+   * indexes.
+   */
   readonly operations: readonly Operation[];
-  /** Each one's number in the whole history. */
+  /** Index of each operation in the full history. */
   readonly ids: Int32Array;
   readonly knownCount: number;
   readonly classOf: Int32Array;
   readonly classes: readonly Operation[];
-  /** 1 for operations that may take effect as soon as they leave the state as it is. */
+  /** Flag per operation: 1 if it may be linearized as soon as it leaves the state unchanged. */
   readonly early: Uint8Array;
-  /** Of known operations: the model's guess of the order, NaN without one. Absent if it never guesses. */
+  /** `Model.order` of each known operation, or NaN. Undefined if the model has no `order`. */
   readonly priority: Float64Array | undefined;
   readonly callEntry: Int32Array;
   readonly returnEntry: Int32Array;
-  /** Entry -> operation; negative (-operation - 1) for a return. */
+  /** Operation of each entry: its index for a call, or `-index - 1` for a return. */
   readonly entries: Int32Array;
-  /** Entry -> number of calls before it. */
+  /** Number of calls before each entry. */
   readonly callsBefore: Int32Array;
-  /** Of optional operations: how many entries come before its call. */
+  /** Number of entries before the call of each optional operation. */
   readonly availableAfter: Int32Array;
-  /** Numbers of optional operations dropped because nothing can depend on them. */
+  /** Number of optional operations that were dropped as irrelevant. */
   readonly droppedCount: number;
 }
 
-/** Steps aside for each operation, on average, before they are sorted in general. */
+/** Average number of moves per operation at which insertion sort falls back to a general sort. */
 const MOVES_MAX = 32;
 
 export interface ProblemOptions {
-  /** Keep every operation of unknown outcome. */
+  /** Whether to retain irrelevant operations of unknown outcome. */
   readonly keepIrrelevant?: boolean;
-  /** Search the model's own states, for showing them. */
+  /** Whether to skip `Model.narrowed`, so that states can be displayed in the model's own terms. */
   readonly ownStates?: boolean;
 }
 
@@ -86,7 +90,9 @@ function idsOf(ids: Int32Array, order: readonly number[]): Int32Array {
   return result;
 }
 
-/** Operations of unknown outcome that no completed response can depend on: pure reads, and the model's. */
+/**
+ * Returns the operations of unknown outcome that can be dropped: observers and `Model.irrelevant`.
+ */
 function irrelevantOf(model: AnyModel, operations: readonly Operation[]): Set<number> {
   const dropped = new Set<number>();
   let unknown = false;
@@ -100,7 +106,7 @@ function irrelevantOf(model: AnyModel, operations: readonly Operation[]): Set<nu
   return dropped;
 }
 
-/** The sorted operations with the model's replacements, which is how the search sees them. */
+/** Returns the sorted operations with the replacements from `Model.blur` applied. */
 function blurred(
   model: AnyModel,
   operations: readonly Operation[],
@@ -156,7 +162,7 @@ function entriesOf(sorted: readonly Operation[], knownCount: number) {
     const callAt = calls < knownCount ? sorted[calls]!.call : Infinity;
     const isCall = callAt <= returnAt;
     const position = isCall ? callAt : returnAt;
-    // A call at the very position of a return is concurrent with it.
+    // A call at the same position as a return is concurrent with it.
     while (optional < availableAfter.length) {
       const call = sorted[knownCount + optional]!.call;
       if (call > position) break;
@@ -176,7 +182,10 @@ function entriesOf(sorted: readonly Operation[], knownCount: number) {
   return { entries, callsBefore, callEntry, returnEntry, availableAfter };
 }
 
-/** The known operations by return. Most stand near their places already, which a general sort is slow to use. */
+/**
+ * Sorts the known operations by return. Uses insertion sort, because they are usually almost
+ * sorted.
+ */
 function returnOrder(sorted: readonly Operation[], knownCount: number): ArrayLike<number> {
   const order = new Int32Array(knownCount);
   let movesLeft = MOVES_MAX * knownCount;

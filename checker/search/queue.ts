@@ -1,12 +1,17 @@
-// The queue check: decides a history of enqueues and dequeues in n log n, provided that enqueued values are distinct.
-// Dequeues that were never answered may have taken elements that stand in the way: some are tried, and where that does
-// not mend the history, it says "inapplicable", as it does for values that repeat. It never guesses.
+// O(n log n) linearizability check for FIFO queues whose enqueued values are distinct. It uses the
+// conditions of Henzinger, Sezgin and Vafeiadis, "Aspect-Oriented Linearizability Proofs" (2013),
+// and constructs an order that satisfies them.
 //
-// An element is in the queue for certain between the return of its enqueue and the call of its dequeue. "Empty" needs
-// a moment at which no element is, and parts the elements into those gone by then and those that come later. Among
-// themselves elements have an order in which they came and left; one that must come or leave before another precedes
-// it. The history is linearizable iff such moments and such an order exist. The conditions are those of Henzinger,
-// Sezgin & Vafeiadis, "Aspect-Oriented Linearizability Proofs", 2013; here they are met by construction.
+// 1. An element is certainly in the queue from the return of its enqueue to the call of its
+//    dequeue. Each empty dequeue needs a point in its interval at which no element is certainly
+//    present.
+// 2. Those points split the elements into groups. Within a group, an element that must enter or
+//    leave before another must precede it. The history is linearizable if and only if the points
+//    exist and each group has such an order.
+//
+// Dequeues of unknown outcome are greedily assigned to elements that block others. If that does not
+// yield a linearization, or if values repeat, the result is `inapplicable` and the general search
+// decides.
 
 import { isKnown, type Operation } from "../history/types.ts";
 import type { AnyModel } from "../models/model.ts";
@@ -15,19 +20,19 @@ import type { ZoneResult } from "./zones.ts";
 
 const INAPPLICABLE: ZoneResult = { kind: "inapplicable" };
 
-/** What became of one enqueued value. */
+/** Lifetime of one enqueued value. */
 interface Element {
   readonly enqueue: number;
-  /** -1: it was never dequeued. */
+  /** Index of the dequeue, or -1 if the element was never dequeued. */
   dequeue: number;
-  /** It entered the queue between these two, and left it between the next two. */
+  /** Bounds: the element entered in [enterFrom, enterTo] and left in [leaveFrom, leaveTo]. */
   readonly enterFrom: number;
   enterTo: number;
   leaveFrom: number;
   leaveTo: number;
 }
 
-/** A dequeue that found nothing, and when that can have been. */
+/** A dequeue that found the queue empty, and its linearization point. */
 interface Empty {
   readonly operation: number;
   readonly at: number;
@@ -38,13 +43,14 @@ interface Span {
   readonly to: number;
 }
 
-/** Judges one partition's operations. Results name positions in `operations`. */
+/** Checks one partition. The result refers to operations by their index in `operations`. */
 export function checkQueue(model: AnyModel, operations: readonly Operation[]): ZoneResult {
   const found = elementsOf(model, operations);
   if ("kind" in found) return found;
   const { elements, empties, unanswered } = found;
   if (unanswered.length === 0) return arrange(operations, elements, empties);
-  // Whatever the unanswered ones took: elements that others took must have an order among themselves.
+  // Elements removed by completed dequeues must have a valid order, whatever the other dequeues
+  // did.
   const taken = arrange(operations, elements.filter(({ dequeue }) => dequeue !== -1), empties);
   if (taken.kind === "illegal") return taken;
   takeAway(operations, elements, empties, unanswered);
@@ -52,7 +58,7 @@ export function checkQueue(model: AnyModel, operations: readonly Operation[]): Z
   return mended.kind === "linearizable" ? mended : INAPPLICABLE;
 }
 
-/** An order of these elements and of the dequeues that found nothing. */
+/** Orders the operations of `elements` and the empty dequeues, or returns a conflict. */
 function arrange(
   operations: readonly Operation[],
   elements: Element[],
@@ -88,8 +94,9 @@ function arrange(
 }
 
 /**
- * Gives unanswered dequeues what had to leave: an element that came for certain before one that was taken, or before a
- * dequeue that found nothing. What has to leave first gets the dequeue called first.
+ * Assigns dequeues of unknown outcome to elements that must have left the queue. Such an element
+ * was certainly enqueued before a dequeued element or before an empty dequeue. The element with the
+ * earliest deadline gets the earliest dequeue.
  */
 function takeAway(
   operations: readonly Operation[],
@@ -97,7 +104,8 @@ function takeAway(
   empties: readonly number[],
   unanswered: readonly number[],
 ): void {
-  // By when it was there at the latest: the first moment at which an element that came later, or nothing, was next.
+  // An element's deadline is the earliest return of a dequeue that saw a later element or an empty
+  // queue.
   const later = [
     ...elements.filter(({ dequeue }) => dequeue !== -1)
       .map(({ enterFrom, leaveTo }) => ({ since: enterFrom, until: leaveTo })),
@@ -167,14 +175,14 @@ function elementsOf(
     element.leaveTo = end!;
     element.enterTo = Math.min(element.enterTo, end!);
   }
-  // What may never have been enqueued, and was not seen, need not have been.
+  // Drop enqueues of unknown outcome whose element was never dequeued.
   const elements = [...byValue.values()].filter(({ enqueue, dequeue }) =>
     dequeue !== -1 || isKnown(operations[enqueue]!)
   );
   return { elements, empties, unanswered };
 }
 
-/** The times at which the queue holds something for certain, without their ends; apart and in order. */
+/** Returns the disjoint open intervals in which the queue is certainly not empty, in order. */
 function union(elements: readonly Element[]): Span[] {
   const spans = elements.filter(({ enterTo, leaveFrom }) => enterTo < leaveFrom)
     .sort((a, b) => a.enterTo - b.enterTo);
@@ -187,7 +195,7 @@ function union(elements: readonly Element[]): Span[] {
   return merged;
 }
 
-/** The first moment from `call` on at which nothing is in the queue for certain. */
+/** Returns the earliest position at or after `call` at which the queue may be empty. */
 function freeMoment(occupied: readonly Span[], call: number): number {
   let low = 0;
   let high = occupied.length;
@@ -200,7 +208,10 @@ function freeMoment(occupied: readonly Span[], call: number): number {
   return last !== undefined && call < last.to ? last.to : call;
 }
 
-/** Operations of as few elements as it takes to keep the queue from being empty from `call` to `end`. */
+/**
+ * Returns the operations of a smallest set of elements that keep the queue non-empty from `call` to
+ * `end`.
+ */
 function occupying(elements: readonly Element[], call: number, end: number): number[] {
   const spans = elements.filter(({ enterTo, leaveFrom }) => enterTo < leaveFrom && leaveFrom > call)
     .sort((a, b) => a.enterTo - b.enterTo);
@@ -229,13 +240,18 @@ function sortedBy(elements: readonly Element[], time: Time): readonly Element[] 
   return elements.toSorted((a, b) => a[time] < b[time] ? -1 : a[time] > b[time] ? 1 : 0);
 }
 
-/** The elements in an order in which they can come and leave; ends early where there is none. */
+/**
+ * Sorts the elements topologically by their enter and leave intervals. Returns fewer on a cycle.
+ */
 function inOrder(elements: readonly Element[]): Element[] {
   if (elements.length < 2) return [...elements];
   const done = new Set<Element>();
   const halfReady = new Set<Element>();
   const ready: Element[] = [];
-  /** Returns what lets through those that no other element has to precede, at one end of the queue. */
+  /**
+   * Returns a function that marks the elements with no remaining predecessor at one end of the
+   * queue.
+   */
   const gate = (from: "enterFrom" | "leaveFrom", to: "enterTo" | "leaveTo") => {
     const byFrom = sortedBy(elements, from);
     const byTo = sortedBy(elements, to);
@@ -265,7 +281,10 @@ function inOrder(elements: readonly Element[]): Element[] {
   }
 }
 
-/** Operations of two elements, one of which has to come first and leave last; there are two where there is no order. */
+/**
+ * Returns the operations of two elements that violate FIFO order. Such a pair exists if `inOrder`
+ * fails.
+ */
 function crossing(elements: readonly Element[]): number[] {
   const byEnterTo = sortedBy(elements, "enterTo");
   let next = 0;
@@ -282,7 +301,10 @@ function crossing(elements: readonly Element[]): number[] {
   return operationsOf(elements);
 }
 
-/** Appends their operations to `order`, each as early as it can be from `since` on. */
+/**
+ * Appends the elements' operations to `order`, each at its earliest possible point at or after
+ * `since`.
+ */
 function place(elements: readonly Element[], since: number, order: number[]): void {
   let entered = 0;
   let enteredAt = since;

@@ -1,18 +1,20 @@
-// The search for a linearization of one partition: Wing and Gong's, with Lowe's cache of configurations,
-// on integers. Runs in slices, so that many partitions can take turns; knows no time.
+// Backtracking search for a linearization of one partition. It is the algorithm of Wing and Gong
+// (1993), with the configuration cache and linked list of Lowe ("Testing for linearizability",
+// 2017) and the bitsets of Horn and Kroening (2015). It runs in resumable slices so that partitions
+// can share a thread, and it reads no clock.
 //
-// Sources: Wing & Gong 1993; Lowe, "Testing for linearizability" 2017 (cache, linked list of calls and
-// returns); Horn & Kroening 2015 (bitset). What is added here, each exact:
+// Operations of unknown outcome are called optional. These reductions are added, and none changes
+// the verdict:
 //
-// - Observers (operations that never change a state) are taken as soon as they fit. In any linearization
-//   that has one later it can move to the front: it fits here and changes nothing. So are changes that
-//   the model says can come early, where they change nothing.
-// - Operations of unknown outcome are tried only when the known ones are, once those that would change
-//   nothing are left out. Equal ones are used in the order of their calls: they can be exchanged.
-// - An optional operation must be followed by one that fares differently for it, or it was needless.
-// - A configuration is covered by one that used fewer optional operations: whatever completes the former
-//   completes the latter.
-// - A configuration in which some pending operation is hopeless (the model says so) is given up.
+// - An observer (an operation that never changes the state) is linearized as soon as it is
+//   possible, without a choice point. Any linearization that has it later remains valid if it moves
+//   here. The same applies to `Model.early` operations in a state that they leave unchanged.
+// - Optional operations are tried only after all known candidates, and only if they change the
+//   state. Equal optional operations are interchangeable, so they are used in call order.
+// - The operation after an optional one must benefit from it. Otherwise the path without the
+//   optional operation is at least as good.
+// - A configuration is pruned if a visited one differs only by using fewer optional operations.
+// - A configuration is pruned if `Model.hopeless` holds for a pending operation.
 
 import { Configurations, type PagePool } from "./configurations.ts";
 import type { Problem } from "./problem.ts";
@@ -24,7 +26,7 @@ const FORCED = 0;
 const CHOSEN = 1;
 const CHOSEN_LAST = 2;
 const CANDIDATES_FIRST = 64;
-/** How often memory is looked at, in steps. */
+/** Number of steps between memory checks. */
 const MEMORY_CHECK_STEPS = 1024;
 const TIME_CHECK_STEPS = 100;
 
@@ -33,24 +35,25 @@ export class Search {
   readonly states: StateTable;
   readonly #configurations: Configurations;
 
-  // The list of calls and returns still to be placed.
+  // Doubly linked list of the calls and returns that are not linearized yet.
   readonly #next: Int32Array;
   readonly #previous: Int32Array;
 
-  // Which operations are placed.
+  // Bitsets of the linearized operations.
   readonly #known: Int32Array;
   readonly #optional: Int32Array;
   #knownHash = 0;
   #knownDone = 0;
 
-  // Optional operations grouped by class; per group how many are used.
+  // Optional operations grouped by class, and the number used from each group.
   readonly #groups: (readonly number[])[] = [];
   readonly #groupOf: Int32Array;
   readonly #groupUsed: Int32Array;
-  /** Which optional operations are placed, as configurations keep it. */
+  /** Representation of the used optional operations in the cache: `#groupUsed` or `#optional`. */
   readonly #used: Int32Array;
 
-  // The path: what was placed, from which state, how, and the candidates it was chosen from.
+  // Search stack. Each level has the operation, the previous state, the kind of choice and its
+  // candidates.
   readonly #pathOperation: Int32Array;
   readonly #pathState: Int32Array;
   readonly #pathKind: Int32Array;
@@ -59,14 +62,15 @@ export class Search {
   #depth = 0;
   #state: number;
 
-  // Candidates of the present configuration: [start, end) of a stack.
+  // Stack of candidate operations. Those of the current configuration are in [#start, #end).
   #candidates = new Int32Array(CANDIDATES_FIRST);
   #start = 0;
   #cursor = 0;
   #end = 0;
   #withOptional = false;
 
-  // The longest path so far, in known operations. Up to #bestShared it equals the present path.
+  // Path with the most known operations so far. Its first `#bestShared` levels equal the current
+  // path.
   readonly #best: Int32Array;
   #bestDepth = 0;
   #bestKnown = 0;
@@ -74,12 +78,12 @@ export class Search {
 
   #deadline = 0;
   #furthestDeadline = 0;
-  /** The model's poorest state, by number; none: IMPOSSIBLE, which no state is. */
+  /** State ID of `Model.poorest`, or `IMPOSSIBLE` if the model has none. */
   readonly #poorest: number;
   #phase: "arriving" | "choosing" | "linearizable" | "illegal" = "arriving";
   #steps = 0;
 
-  /** States in which the operation `blocked` was tried and impossible. */
+  /** States in which the `blocked` operation was found to be impossible. */
   readonly refusedIn = new Set<number>();
   #watched = -1;
 
@@ -120,7 +124,8 @@ export class Search {
     }
     this.#groups = groups;
     this.#groupUsed = arrays.take(groups.length);
-    // Equal ones are used in order, so that their number says which. Of few kinds that is shorter than a bit for each.
+    // Equal operations are used in order, so a count per group identifies them. With few groups,
+    // the counts are smaller than the bitset.
     const areCounts = groups.length < this.#optional.length;
     this.#used = areCounts ? this.#groupUsed : this.#optional;
     this.#configurations = new Configurations(pool, this.#used.length, areCounts);
@@ -132,7 +137,7 @@ export class Search {
     this.#best = arrays.take(size);
   }
 
-  /** Transitions tried so far. */
+  /** Number of transitions tried so far. */
   get steps(): number {
     return this.#steps;
   }
@@ -141,15 +146,16 @@ export class Search {
     return this.#configurations.count;
   }
 
-  /** Estimate of what this search holds, in bytes. */
+  /** Estimated memory use of this search. */
   get sizeBytes(): number {
     return this.#configurations.sizeBytes + this.states.sizeBytes + this.#candidates.byteLength +
       this.problem.operations.length * 80;
   }
 
   /**
-   * Goes on until decided, or for about `stepsMax` transitions, or beyond `sizeBytesMax`. A step may be slow where states
-   * are large: `isOver` is asked every few steps, and ends the run like the last of them.
+   * Runs until the search finishes, has tried about `stepsMax` more transitions, or exceeds
+   * `sizeBytesMax`. Steps on large states can be slow, so `isOver` is polled every
+   * `TIME_CHECK_STEPS` steps. If it returns true, the result is `steps-exhausted`.
    */
   run(stepsMax: number, sizeBytesMax: number, isOver?: () => boolean): SearchOutcome {
     const until = this.#steps + stepsMax;
@@ -176,7 +182,10 @@ export class Search {
     }
   }
 
-  /** After `linearizable`: the operations' ids in order. Else the longest order found so far. */
+  /**
+   * Returns the operation IDs of the linearization if one was found, otherwise those of the longest
+   * prefix.
+   */
   order(): Int32Array {
     const { ids } = this.problem;
     if (this.#phase === "linearizable") {
@@ -187,24 +196,28 @@ export class Search {
   }
 
   /**
-   * After `illegal`: the operation (a position in the problem) before whose return no path could pass.
-   * Unless hopelessness was seen ahead of it, the history up to that return is the shortest illegal one.
+   * Index in the problem of the operation whose return no path could get past. Valid after
+   * `illegal`. Unless `Model.hopeless` pruned paths earlier, the history up to that return is the
+   * shortest illegal prefix.
    */
   get blocked(): number {
     return -this.problem.entries[this.#furthestDeadline]! - 1;
   }
 
-  /** Gives big memory back. Only `order` and `states` may be used afterwards. */
+  /** Frees the configuration cache. The search must not be resumed afterwards. */
   release(): void {
     this.#configurations.release();
   }
 
-  /** A new configuration: take what is free, see whether it is done, known or hopeless. */
+  /**
+   * Enters a configuration: linearizes observers, collects candidates, and checks for success or
+   * pruning.
+   */
   #arrive(): void {
     const { entries, early, classOf } = this.problem;
     const state = this.#state;
-    // An observer that does not fit here fits only after another operation: it is no candidate, but the
-    // optional operations are judged by whether they help it.
+    // An observer that is impossible here cannot be chosen. It stays in the list only so that
+    // `#helps` can test whether an optional operation enables it.
     const keepsUnfit = this.#groups.length > 0;
     this.#start = this.#end;
     let entry = this.#next[0]!;
@@ -240,7 +253,7 @@ export class Search {
     this.#sortCandidates();
   }
 
-  /** Whether some pending operation that could go next never can, from here on. */
+  /** Returns whether some pending operation can never be linearized from the current state. */
   #isHopeless(): boolean {
     const { model, entries, operations } = this.problem;
     if (model.hopeless === undefined) return false;
@@ -254,7 +267,7 @@ export class Search {
     return false;
   }
 
-  /** Notes the state if the operation to pass next is impossible in it. */
+  /** Records the current state in `refusedIn` if the blocked operation is impossible in it. */
   #watch(): void {
     const operationClass = this.problem.classOf[this.#watched]!;
     if (this.states.step(this.#state, operationClass) === IMPOSSIBLE) {
@@ -262,7 +275,10 @@ export class Search {
     }
   }
 
-  /** A path got further than any before: watch the operation that it must pass next. */
+  /**
+   * Records that a path has reached a later return than any before, and starts tracking that
+   * operation.
+   */
   #advance(deadline: number): void {
     this.#furthestDeadline = deadline;
     this.refusedIn.clear();
@@ -287,7 +303,10 @@ export class Search {
     this.#candidates[this.#end++] = operation;
   }
 
-  /** By the model's guess; those without one keep their place in front. Those to the poorest state go last. */
+  /**
+   * Sorts candidates by `Model.order` if the model has one. Transitions to the poorest state are
+   * moved to the end first.
+   */
   #sortCandidates(): void {
     const { priority, classOf } = this.problem;
     if (this.#poorest !== IMPOSSIBLE && this.#end - this.#start > 1) {
@@ -319,8 +338,9 @@ export class Search {
   }
 
   /**
-   * Puts in front what has to be done next: the operation that returns first or, if it is not possible yet, what makes
-   * it so and returns soonest itself. All others can wait, and may be needed later.
+   * Moves the most urgent candidate to the front. That is the operation that returns first or, if
+   * it is not possible yet, the earliest-returning operation that enables it. The others can wait
+   * and may be needed later.
    */
   #bringForward(): void {
     const { classOf, entries, returnEntry, knownCount } = this.problem;
@@ -347,7 +367,7 @@ export class Search {
     list[this.#start] = chosen;
   }
 
-  /** Tries the next candidate; without one, goes back. */
+  /** Tries the next candidate, or backtracks if none is left. */
   #choose(): void {
     const { classOf, knownCount } = this.problem;
     while (this.#cursor < this.#end) {
@@ -369,8 +389,9 @@ export class Search {
   }
 
   /**
-   * True if the last operation placed was optional and this one leads to the same state without it: then
-   * the path without it, which is tried too, does no worse.
+   * Returns whether the previous operation was optional and `operation` reaches a state that covers
+   * `next` without it. The search also tries the path without the optional operation, which is at
+   * least as good.
    */
   #isNeedless(operation: number, next: number): boolean {
     if (this.#depth === 0) return false;
@@ -380,7 +401,7 @@ export class Search {
     return without !== IMPOSSIBLE && this.states.covers(without, next);
   }
 
-  /** Candidates of unknown outcome: first those after which some pending operation fares better. */
+  /** Adds optional candidates, starting with those that help a pending known operation. */
   #addOptional(): void {
     const { availableAfter, knownCount, classOf } = this.problem;
     this.#withOptional = true;
@@ -396,13 +417,17 @@ export class Search {
       if (this.#helps(next, knownEnd)) this.#pushCandidate(operation);
       else later.push(operation);
     }
-    // With nothing pending that it helps, an optional operation can only help another optional one.
+    // An optional operation that helps no known operation can only be useful to another optional
+    // one.
     if (this.#groups.length > 1 || (this.#groups[0]?.length ?? 0) > 1) {
       for (const operation of later) this.#pushCandidate(operation);
     }
   }
 
-  /** Whether some known candidate, in [#start, knownEnd), gets from `next` to where it could not before. */
+  /**
+   * Returns whether a known candidate in [#start, knownEnd) reaches, from `next`, a state that it
+   * could not reach before.
+   */
   #helps(next: number, knownEnd: number): boolean {
     const { classOf } = this.problem;
     for (let i = this.#start; i < knownEnd; i++) {
@@ -456,7 +481,8 @@ export class Search {
     this.#known[operation >>> 5]! |= 1 << (operation & 31);
     this.#knownHash ^= scramble(operation + 1);
     this.#knownDone++;
-    // The return first: the call's own link must still lead on when a walk stands on it.
+    // Unlink the return first, so that the call's `#next` link stays valid for the loop in
+    // `#arrive`.
     this.#lift(this.problem.returnEntry[operation]!);
     this.#lift(this.problem.callEntry[operation]!);
   }
@@ -494,7 +520,7 @@ export class Search {
     this.#previous[this.#next[entry]!] = entry;
   }
 
-  /** Keeps the present path as the longest. Copies only where it differs from the one kept. */
+  /** Saves the current path if it is the longest so far. Copies only the part that differs. */
   #remember(): void {
     if (this.#knownDone <= this.#bestKnown) return;
     for (let i = this.#bestShared; i < this.#depth; i++) this.#best[i] = this.#pathOperation[i]!;
@@ -504,7 +530,7 @@ export class Search {
   }
 }
 
-/** Many arrays in one piece of memory: each by itself costs more than a small search. */
+/** Arena for `Int32Array`s. Allocating them separately would cost more than a small search. */
 class Arrays {
   readonly #buffer: ArrayBuffer;
   #at = 0;
@@ -526,7 +552,7 @@ function selected(ids: Int32Array, positions: Int32Array, count: number): Int32A
   return result;
 }
 
-/** A bijection that spreads small numbers over 32 bits. */
+/** Mixes the bits of a 32-bit integer. The function is a bijection. */
 function scramble(value: number): number {
   let h = value | 0;
   h = Math.imul(h ^ (h >>> 16), 0x7feb352d);

@@ -1,9 +1,10 @@
-// The set check: decides a history of adds and reads of the whole set in n log n, provided that added values are
-// distinct and nothing is removed. Says "inapplicable" whenever that does not hold; never guesses.
+// O(n log n) linearizability check for grow-only sets with distinct elements and full reads.
+// Returns `inapplicable` for any other history.
 //
-// Such a set only grows, so what was read must be a chain of sets, each within the next. An element was added after
-// every read that lacks it and before every one that has it: that fixes the order of all reads and adds but for equal
-// reads, and for elements that were first seen together. It is a linearization, or there is none.
+// The results of the reads must form a chain under inclusion. Each add must follow every read that
+// lacks its element and precede every read that contains it. This determines the order, except
+// among equal reads and among elements first seen by the same read, which are sorted by call. The
+// history is linearizable if and only if that order respects real time.
 
 import { isKnown, type Json, type Operation } from "../history/types.ts";
 import type { AnyModel } from "../models/model.ts";
@@ -17,7 +18,7 @@ interface Read {
   readonly elements: ReadonlySet<string>;
 }
 
-/** Judges one partition's operations. Results name positions in `operations`. */
+/** Checks one partition. The result refers to operations by their index in `operations`. */
 export function checkSet(model: AnyModel, operations: readonly Operation[]): ZoneResult {
   const adds = new Map<string, number>();
   const reads: Read[] = [];
@@ -49,7 +50,8 @@ export function checkSet(model: AnyModel, operations: readonly Operation[]): Zon
       first.push(add);
     }
     if (seen.size > elements.size) {
-      // The read before has all that was seen, and is no larger: each has something that the other lacks.
+      // The previous read is no larger but has an element that this read lacks, so neither includes
+      // the other.
       const before = reads[i - 1]!;
       return proof(operations, adds, [before, reads[i]!], [
         missing(before.elements, elements),
@@ -73,13 +75,16 @@ export function checkSet(model: AnyModel, operations: readonly Operation[]): Zon
   return { kind: "linearizable", order: Int32Array.from(order) };
 }
 
-/** An element of `some` that `others` lack. */
+/** Returns an element of `some` that is not in `others`. */
 function missing(some: ReadonlySet<string>, others: ReadonlySet<string>): string {
   for (const element of some) if (!others.has(element)) return element;
   throw new Error("a set that is no subset has an element of its own");
 }
 
-/** `later` returned before `earlier` was called, and what was read says that it came after it. */
+/**
+ * Builds the conflict for a real-time violation: `later` returned before `earlier` was called, but
+ * the reads require the opposite order.
+ */
 function swapped(
   operations: readonly Operation[],
   adds: ReadonlyMap<string, number>,
@@ -97,7 +102,7 @@ function swapped(
   if (read !== undefined) {
     return proof(operations, adds, [read], [elementOf(first === undefined ? earlier : later)]);
   }
-  // Two adds: some read saw the one and not yet the other.
+  // Both operations are adds, so some read contains the first element but not the second.
   const [element, other] = [elementOf(earlier), elementOf(later)];
   return proof(operations, adds, [reads.find(({ elements }) => elements.has(element))!], [
     element,
@@ -105,7 +110,10 @@ function swapped(
   ]);
 }
 
-/** The reads and adds that contradict each other, as if there had never been other elements. */
+/**
+ * Returns a conflict of `reads` and the adds of `elements`, with all other elements removed from
+ * the reads.
+ */
 function proof(
   operations: readonly Operation[],
   adds: ReadonlyMap<string, number>,

@@ -1,10 +1,10 @@
-// What an answer shows must have a source: some operation that can have made the value, and that nothing replaced for
-// certain in between. Finds what has none in n log n, whatever else the history holds. Proves that histories are
-// illegal, never that they are not.
+// O(n log n) detection of stale reads and reads of unwritten values. It works even if values
+// repeat, but can only prove a history illegal, never linearizable.
 //
-// Let `r` have found the value v, and let `o` have shown or made another value, all of it before `r` was called. Whatever
-// made v and returned before `o` was called took effect before `o` did. So if that holds for each operation that makes v
-// and was called before `r` returned, then nothing made v between `o` and `r`.
+// Suppose that `r` observed value v, and `o` read or wrote a different value and returned before
+// `r` was called. A write of v that returned before `o` was called took effect before `o`. If that
+// is true of every write of v called before `r` returned, nothing wrote v between `o` and `r`, so
+// the history is illegal.
 
 import { isKnown, type Operation } from "../history/types.ts";
 import type { AnyModel, Flow } from "../models/model.ts";
@@ -15,17 +15,20 @@ type Key = string | number;
 
 interface Source {
   readonly call: number;
-  /** The latest return of this source and of those called before it. */
+  /** Latest return among this write and all writes of the same value that were called earlier. */
   latestReturn: number;
 }
 
-/** Positions of the operation without a source and of the one that shows it, which is told as if it came first. */
+/**
+ * A violation: the impossible read, preceded by the operation that proves it stale, if there is
+ * one.
+ */
 export interface Unsourced {
   readonly conflict: readonly number[];
   readonly reduced: Reduced;
 }
 
-/** Judges one partition's operations. Undefined: nothing is known to be impossible. */
+/** Checks one partition. Returns undefined if it finds no violation. */
 export function findUnsourced(
   model: AnyModel,
   operations: readonly Operation[],
@@ -60,7 +63,7 @@ export function findUnsourced(
   return undefined;
 }
 
-/** By value: what can have made it, by call. */
+/** Returns the possible writes of each value, sorted by call. */
 function sourcesOf(
   model: AnyModel,
   operations: readonly Operation[],
@@ -89,7 +92,7 @@ function sourcesOf(
   return sources;
 }
 
-/** The last source called by `end`. */
+/** Returns the last write that was called at or before `end`. */
 function lastBefore(sources: readonly Source[], end: number): Source | undefined {
   let low = 0;
   let high = sources.length;
@@ -101,7 +104,9 @@ function lastBefore(sources: readonly Source[], end: number): Source | undefined
   return sources[low - 1];
 }
 
-/** Of operations that left a value, the one called last, and the last one that left another value. */
+/**
+ * Tracks the latest-called operation, and the latest-called operation that left a different value.
+ */
 class LatestTwo {
   readonly #operations: readonly Operation[];
   readonly #latest: { readonly operation: number; readonly left: Key }[] = [];
@@ -129,7 +134,10 @@ class LatestTwo {
   }
 }
 
-/** The first one stands for everything up to it: nothing of that can help. */
+/**
+ * Builds the violation. The first of two operations becomes a write that replaces all earlier
+ * history.
+ */
 function proof(
   model: AnyModel,
   operations: readonly Operation[],

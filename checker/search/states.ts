@@ -1,14 +1,14 @@
-// States as integers: each distinct state and each distinct operation gets a number, and each transition
-// between them is computed once. What the search handles is then integers only.
+// Interns model states and operations as integers, and memoizes the transitions between them, so
+// that the search works only on integers.
 
 import { isKnown, type Operation } from "../history/types.ts";
 import type { AnyModel } from "../models/model.ts";
 
-/** The transition does not exist: the response is impossible in that state. */
+/** Result of a transition whose response is impossible in the given state. */
 export const IMPOSSIBLE = -1;
 
 const TRANSITIONS_CAPACITY_FIRST = 64;
-/** What one interned state is assumed to cost beyond its hash's text, in bytes. */
+/** Estimated size of an interned state, excluding its hash string. */
 const STATE_SIZE_BYTES = 200;
 
 export class StateTable {
@@ -16,13 +16,15 @@ export class StateTable {
   readonly #states: unknown[] = [];
   readonly #byHash = new Map<string | number, number | number[]>();
   readonly #classes: readonly Operation[];
-  /** Open addressing over (state, class): state + 1 (0: empty), class, next state. */
+  /**
+   * Open-addressing table. Each slot has three words: state + 1 (0 if empty), class and next state.
+   */
   #slots: Int32Array;
   #mask: number;
   #used = 0;
   #sizeBytes = 0;
 
-  /** `classes[i]` stands for all operations of class i. */
+  /** `classes[i]` is a representative operation of class `i`. */
   constructor(model: AnyModel, classes: readonly Operation[]) {
     this.#model = model;
     this.#classes = classes;
@@ -30,7 +32,7 @@ export class StateTable {
     this.#slots = new Int32Array(TRANSITIONS_CAPACITY_FIRST * 3);
   }
 
-  /** Estimate. */
+  /** Estimated memory use of the table. */
   get sizeBytes(): number {
     return this.#sizeBytes + this.#slots.byteLength;
   }
@@ -62,13 +64,13 @@ export class StateTable {
     return id;
   }
 
-  /** Whether the first state is the second, or the model says that it admits whatever the second does. */
+  /** Returns whether the states are equal or `Model.covers` holds for them. */
   covers(general: number, special: number): boolean {
     return general === special ||
       (this.#model.covers?.(this.#states[general], this.#states[special]) ?? false);
   }
 
-  /** The state after an operation of `operationClass`, or {@linkcode IMPOSSIBLE}. */
+  /** Returns the state after an operation of `operationClass`, or {@linkcode IMPOSSIBLE}. */
   step(stateId: number, operationClass: number): number {
     let slot = mix(stateId, operationClass) & this.#mask;
     const slots = this.#slots;
@@ -123,9 +125,8 @@ function mix(a: number, b: number): number {
 }
 
 /**
- * Groups operations that a model can't tell apart: same input, response and outcome kind (and
- * process, where it counts).
- * Returns each operation's class and one operation of each class.
+ * Groups operations into equivalence classes by input, response, outcome and, if the model uses it,
+ * process. Returns the class of each operation and a representative of each class.
  */
 export function classify(
   model: AnyModel,

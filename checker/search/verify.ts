@@ -1,18 +1,19 @@
-// Checks that an order is a linearization, in linear time and without any search: what makes a positive
-// verdict a proof.
+// Verifies in linear time that an order is a linearization, independently of the search that found
+// it.
 
 import { isKnown, type Operation } from "../history/types.ts";
 import type { AnyModel } from "../models/model.ts";
 
-/** Why an order is none, or undefined if it is one. `at` is a position in the order. */
+/** The reason that an order is not a linearization. `at` is an index into the order. */
 export interface Flaw {
   readonly at: number;
   readonly reason: "repeated" | "too-late" | "impossible" | "missing";
 }
 
 /**
- * `order` must hold every operation of known outcome once, may hold those of unknown outcome, must respect
- * that an operation that returned before another's call comes first, and every response must fit the model.
+ * Returns the first violation in `order`, or undefined if it is a linearization. The order must
+ * contain each operation of known outcome exactly once, respect real-time precedence, and produce
+ * every recorded response in the model. Operations of unknown outcome are optional.
  */
 export function findFlaw(
   model: AnyModel,
@@ -27,7 +28,7 @@ export function findFlaw(
     const operation = operations[i]!;
     if (placed[i] === 1) return { at, reason: "repeated" };
     placed[i] = 1;
-    // Something before it in the order was called only after it had returned.
+    // An earlier operation in the order was called after this one returned.
     if (isKnown(operation) && operation.return! < latestCall) return { at, reason: "too-late" };
     latestCall = Math.max(latestCall, operation.call);
     const next = model.step(state, operation);

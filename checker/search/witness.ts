@@ -1,22 +1,22 @@
-// Witness first: an order that is at hand may be a linearization. That of the calls is, where operations hardly overlap;
-// where responses carry the log position at which they applied, the order by it most likely is. Either is
-// verified like any other; if it is none, that proves nothing by itself.
+// Fast path that tests two candidate orders before any search: call order, which works if
+// operations rarely overlap, and the order of the log positions that responses report. A candidate
+// is verified against the model. A failed candidate generally proves nothing.
 
 import { isKnown, type Operation } from "../history/types.ts";
 import type { AnyModel } from "../models/model.ts";
 import { findFlaw } from "./verify.ts";
 
-/** Steps between looks at the time: they may be slow where states are large. */
+/** Number of steps between timeout checks. Steps on large states can be slow. */
 const STEPS_LOOK = 128;
 
 export type RecordOrder =
   | { readonly order: Int32Array }
-  /** The operation at this position fits nowhere: none overlaps another up to it, so there is no other order. */
+  /** Index of an impossible operation. No operations overlap up to it, so no other order exists. */
   | { readonly blocked: number };
 
 /**
- * Tries the order of the calls. Undefined if it is none, or the record is not sorted, or some outcome is unknown, or
- * `isOver`, which is asked now and then.
+ * Tests whether call order is a linearization. Returns undefined if the test is inconclusive, the
+ * operations are not sorted by call, an outcome is unknown, or `isOver` returns true.
  */
 export function tryRecordOrder(
   model: AnyModel,
@@ -48,8 +48,8 @@ export function tryRecordOrder(
 }
 
 /**
- * The known operations by applied position: a write before the reads that saw it, reads by call. Undefined
- * when some response carries none.
+ * Sorts the known operations by applied position. At equal positions, writes precede reads, and
+ * ties are broken by call. Returns undefined if a response has no position.
  */
 export function appliedOrder(
   model: AnyModel,
@@ -69,8 +69,8 @@ export function appliedOrder(
 }
 
 /**
- * A linearization found by applied positions, or undefined. An operation of unknown outcome is put in only
- * right before one that is impossible without it.
+ * Returns a linearization based on applied positions, or undefined. An operation of unknown outcome
+ * is inserted only directly before an operation that is impossible without it.
  */
 export function findWitness(
   model: AnyModel,
@@ -112,16 +112,19 @@ function withUnknown(
   return Int32Array.from(result);
 }
 
-/** Two operations whose applied positions contradict the record: the first returned before the second's call. */
+/**
+ * Two operations whose applied positions contradict real time: `first` returned before `second` was
+ * called.
+ */
 export interface AppliedContradiction {
   readonly first: number;
   readonly second: number;
 }
 
 /**
- * The same operations with the applied order made binding: each may only take effect between its neighbours
- * in it (reads at one position keep the record's order among themselves). Operations of unknown outcome
- * keep their freedom. Undefined when some response carries no position.
+ * Rewrites the operations' intervals so that every linearization must follow the applied order.
+ * Reads at the same position keep their recorded overlap, and operations of unknown outcome stay
+ * optional. Returns undefined if a response has no position.
  */
 export function boundByApplied(
   model: AnyModel,
@@ -153,7 +156,7 @@ export function boundByApplied(
   for (let i = 0; i < operations.length; i++) {
     const operation = operations[i]!;
     if (isKnown(operation)) continue;
-    // Whatever returned before its call comes before it.
+    // The operation must still follow every operation that returned before its call.
     let after = -1;
     for (let at = order.length - 1; at >= 0 && after < 0; at--) {
       if (operations[order[at]!]!.return! < operation.call) after = group[at]!;
@@ -163,7 +166,7 @@ export function boundByApplied(
   return bound;
 }
 
-/** Moves the members of a group into [start, start + 1], keeping the record's order among them. */
+/** Rescales the intervals of a group into [start, start + 1], preserving their relative order. */
 function placeGroup(
   bound: Operation[],
   operations: readonly Operation[],

@@ -1,19 +1,27 @@
-// The zone check: decides a register history of reads and writes in n log n, provided that responses reveal
-// nothing but the values read and that written values are distinct (from the initial one too). Says
-// "inapplicable" whenever that does not hold; never guesses.
+// O(n log n) linearizability check for read-write registers (Gibbons and Korach, "Testing shared
+// memories", 1997). It requires that written values differ from each other and from the initial
+// value, and that responses reveal only the value read. Otherwise it returns `inapplicable`.
 //
-// Source: Gibbons & Korach, "Testing shared memories", 1997. A cluster is a write with its reads; its zone
-// spans from the earliest return to the latest call. If the former comes first the zone is forward (the value
-// must be current throughout), else backward (current at some moment within). The history is linearizable
-// iff no read precedes its write, no two forward zones overlap, and no backward zone lies inside a
-// forward one. The initial value is a write before everything. Unknown reads and unread unknown
-// writes are dropped; an unknown write that was read returns after everything.
+// A cluster is a write and the reads of its value. Its zone lies between its earliest return and
+// its latest call. If the return comes first, the zone is forward: the value must be current
+// throughout it. Otherwise the zone is backward: the value must be current at some point in it. The
+// history is linearizable if and only if:
+//
+// 1. No read precedes its write.
+// 2. No two forward zones overlap.
+// 3. No backward zone lies inside a forward zone.
+//
+// The initial value counts as a write before all operations. A write of unknown outcome whose value
+// was read returns after all operations. Other operations of unknown outcome are dropped.
 
 import { isKnown, type Operation } from "../history/types.ts";
 import type { AnyModel } from "../models/model.ts";
 import { valueKey } from "../models/values.ts";
 
-/** Operations as they would be if there were nothing else, or nothing but what they are `about`. */
+/**
+ * Operations rewritten to be a self-contained history. If `about` is set, they are a projection
+ * onto it.
+ */
 export interface Reduced {
   readonly operations: readonly Operation[];
   readonly about?: string;
@@ -24,18 +32,23 @@ export type ZoneResult =
   | { readonly kind: "linearizable"; readonly order: Int32Array }
   | {
     readonly kind: "illegal";
-    /** Positions of operations that can't be ordered among themselves. */
+    /** Indexes of operations that have no valid order. */
     readonly conflict: readonly number[];
-    /** These operations, where their answers had to be cut down to what matters. */
+    /**
+     * The same operations with irrelevant details removed from their responses, if that was
+     * necessary.
+     */
     readonly reduced?: Reduced;
   };
 
 const INAPPLICABLE: ZoneResult = { kind: "inapplicable" };
 
-/** The cluster of the initial value. */
+/** Index of the initial value's cluster. */
 const INITIAL = 0;
 
-/** Per cluster, by number. -1 stands for no operation (the initial value's write has none). */
+/**
+ * Arrays indexed by cluster. An operation index of -1 means none, as for the initial value's write.
+ */
 interface Clusters {
   readonly count: number;
   readonly write: Int32Array;
@@ -43,11 +56,11 @@ interface Clusters {
   readonly latestCall: Float64Array;
   readonly earliestReturner: Int32Array;
   readonly latestCaller: Int32Array;
-  /** Operation -> its cluster, or -1 if it was dropped. */
+  /** Cluster of each operation, or -1 if the operation was dropped. */
   readonly clusterOf: Int32Array;
 }
 
-/** Judges one partition's operations. Results name positions in `operations`. */
+/** Checks one partition. The result refers to operations by their index in `operations`. */
 export function checkZones(model: AnyModel, operations: readonly Operation[]): ZoneResult {
   if (model.access === undefined || model.initialValue === undefined) return INAPPLICABLE;
   const clusters = clustersOf(model, operations);
@@ -118,14 +131,14 @@ function isForward(clusters: Clusters, cluster: number): boolean {
   return clusters.earliestReturn[cluster]! < clusters.latestCall[cluster]!;
 }
 
-/** The cluster of a dropped write has no members: it must take no part. */
+/** Returns whether the cluster has any operations. The cluster of a dropped write has none. */
 function isLive(clusters: Clusters, cluster: number): boolean {
   return cluster === INITIAL
     ? clusters.latestCaller[INITIAL] !== -1
     : clusters.clusterOf[clusters.write[cluster]!] !== -1;
 }
 
-/** The live forward clusters by the start of their zones. */
+/** Returns the live forward clusters, sorted by the start of their zones. */
 function forwardZones(clusters: Clusters): Int32Array {
   const forward: number[] = [];
   for (let cluster = 0; cluster < clusters.count; cluster++) {
@@ -147,8 +160,8 @@ function findConflict(clusters: Clusters): number[] | undefined {
   }
   for (let cluster = 0; cluster < clusters.count; cluster++) {
     if (!isLive(clusters, cluster) || isForward(clusters, cluster)) continue;
-    // The zone runs from latestCall to earliestReturn. Forward zones don't overlap, so only the last one
-    // that starts before it can hold it.
+    // A backward zone runs from `latestCall` to `earliestReturn`. Forward zones are disjoint, so
+    // only the last one that starts before it can contain it.
     const at = firstWhere(forward, (other) => earliestReturn[other]! >= latestCall[cluster]!) - 1;
     if (at >= 0 && earliestReturn[cluster]! < latestCall[forward[at]!]!) {
       return membersOf(clusters, forward[at]!, cluster);
@@ -157,7 +170,7 @@ function findConflict(clusters: Clusters): number[] | undefined {
   return undefined;
 }
 
-/** The operations that fix two clusters' zones, with the writes. */
+/** Returns the writes of the clusters and the operations that define their zones. */
 function membersOf(clusters: Clusters, ...pair: number[]): number[] {
   const members = new Set<number>();
   for (const cluster of pair) {
@@ -168,7 +181,9 @@ function membersOf(clusters: Clusters, ...pair: number[]): number[] {
   return [...members];
 }
 
-/** Number of leading elements for which `holds` is false; it must not turn false again after. */
+/**
+ * Returns the first index at which the monotonic predicate `holds` is true, using binary search.
+ */
 function firstWhere(sorted: Int32Array, holds: (element: number) => boolean): number {
   let low = 0;
   let high = sorted.length;
@@ -181,9 +196,9 @@ function firstWhere(sorted: Int32Array, holds: (element: number) => boolean): nu
 }
 
 /**
- * A linearization: forward clusters by their zones; each backward one right before the first forward zone
- * that ends after it began to be possible, among themselves by latest call. In a cluster the write, then
- * the reads by call.
+ * Builds a linearization. Forward clusters are ordered by zone. Each backward cluster goes directly
+ * before the first forward zone that ends after its own zone, with ties broken by latest call.
+ * Within a cluster, the write comes first and the reads follow in call order.
  */
 function orderOf(clusters: Clusters, operations: readonly Operation[]): Int32Array {
   const { count, latestCall, earliestReturn, clusterOf, write } = clusters;
@@ -201,7 +216,7 @@ function orderOf(clusters: Clusters, operations: readonly Operation[]): Int32Arr
   const sorted = Int32Array.from(live).sort((a, b) =>
     gap[a]! - gap[b]! || latestCall[a]! - latestCall[b]! || a - b
   );
-  // Counting sort of the operations by cluster, in order of their calls.
+  // Group the operations by cluster with a counting sort, preserving call order.
   const rank = new Int32Array(count).fill(-1);
   const starts = new Int32Array(sorted.length + 1);
   sorted.forEach((cluster, i) => rank[cluster] = i);

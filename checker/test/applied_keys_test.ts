@@ -1,11 +1,11 @@
-// Applied positions order each key by itself, while a process moves from key to key: binding calls to
-// positions may overlap a process's calls on different keys, which is no fault of the history.
+// Tests `checkApplied` on several keys. Applied positions are per key, so rescaling may make one
+// process's calls on different keys overlap. That must not be reported as a malformed history.
 
 import { assertEquals } from "@std/assert";
 import { checkApplied, kv, type Operation } from "../mod.ts";
 import { randomFrom } from "./random_history.ts";
 
-/** Puts of several processes over several keys, each taking effect at some moment within its call. */
+/** Generates a linearizable history of puts by four processes on two keys. */
 function history(seed: number): Operation[] {
   const random = randomFrom(seed);
   const drawn: { process: number; call: number; effect: number; end: number; key: string }[] = [];

@@ -1,3 +1,5 @@
+// Tests for `checkApplied`, which requires the reported log order to be a linearization.
+
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import fc from "fast-check";
 import { check, checkApplied, kv, type Operation } from "../mod.ts";

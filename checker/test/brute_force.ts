@@ -1,10 +1,10 @@
-// The reference: tries every order, with every choice of the operations of unknown outcome. Shares nothing with
-// the search but the model's step.
+// Brute-force reference checker. Tries every order and every subset of the operations of unknown
+// outcome. It shares only the model with the real search.
 
 import { isKnown, type Operation } from "../history/types.ts";
 import { type AnyModel, type AnyNondeterministicModel, deterministic } from "../models/model.ts";
 
-/** True iff some order of all known and some unknown operations respects the record and fits the model. */
+/** Returns whether the operations have a linearization. */
 export function isLinearizable(
   operations: readonly Operation[],
   given: AnyModel | AnyNondeterministicModel,
@@ -32,7 +32,7 @@ function isPartLinearizable(operations: readonly Operation[], model: AnyModel): 
     if (model.equal === undefined && failed.has(key)) return false;
     for (let i = 0; i < count; i++) {
       if ((done & (1 << i)) !== 0) continue;
-      // Nothing that is still to come may have returned before this call.
+      // The operation can go next only if no remaining operation returned before its call.
       let first = true;
       for (let j = 0; j < count && first; j++) {
         if ((done & (1 << j)) === 0 && ends[j]! < operations[i]!.call) first = false;

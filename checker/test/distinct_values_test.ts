@@ -1,5 +1,5 @@
-// Queues and sets whose values are distinct: the fast checks against the brute-force reference, and at sizes that no
-// search decides.
+// Tests the fast paths for queues and sets with distinct values, against the brute-force reference
+// and on histories that are too large for the search.
 
 import { assert, assertEquals } from "@std/assert";
 import type { Operation } from "../history/types.ts";
@@ -16,7 +16,10 @@ import { randomFrom } from "./random_history.ts";
 const HISTORIES = 4000;
 const FIRST_SEED = Number(Deno.env.get("PONTOON_TEST_SEED") ?? 1);
 
-/** Up to eight operations at random times; one in ten of `adding` has an unknown outcome. */
+/**
+ * Generates two to eight randomly timed operations. About 10% of the `adding` ones have an unknown
+ * outcome.
+ */
 function randomTimes(random: () => number, adding: string, asking: string): Operation[] {
   const span = 4 + Math.floor(random() * 20);
   let value = 0;
@@ -48,7 +51,7 @@ interface Case {
   readonly model: AnyModel;
   readonly decide: typeof checkQueue;
   history(random: () => number): Operation[];
-  /** It may leave some to the search. */
+  /** Whether the fast path may return `inapplicable`. */
   readonly mayPass?: boolean;
 }
 
@@ -112,7 +115,7 @@ for (const { model, decide, history, mayPass = false } of CASES) {
   });
 }
 
-/** Twenty processes, each call around the moment at which `next` made it happen. */
+/** Generates a history of 20 processes in which operation `i` takes effect at time `i`. */
 function longHistory(count: number, next: (i: number) => Partial<Operation>): Operation[] {
   const random = randomFrom(5);
   const free = new Array(20).fill(-1);
@@ -147,7 +150,7 @@ Deno.test("long histories of queues and sets are decided, and what is wrong is n
   assert(verdict.counterexample!.operations.length > 0);
 });
 
-/** Calls one after the other. */
+/** Builds a sequential history. */
 function inTurn(...calls: [input: Json, output?: Json][]): Operation[] {
   return calls.map(([input, output], i) => ({
     process: i % 5,
@@ -166,7 +169,7 @@ Deno.test("a queue with dequeues that were never answered is decided", () => {
   const verdictOf = (operations: Operation[]) =>
     check(operations, fifoQueue(), { stepsMax: 50_000 }).verdict;
   assertEquals(verdictOf(queue), "linearizable");
-  // Whatever the unanswered one took.
+  // This history is illegal whatever the dequeue of unknown outcome removed.
   const crossed = inTurn(
     [{ f: "enqueue", value: 1 }, null],
     [{ f: "enqueue", value: 2 }, null],

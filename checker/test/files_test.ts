@@ -1,4 +1,5 @@
-// Histories as people have them: logs, folders, zipped, in other encodings. All must give what the clean file gives.
+// Tests that logs, folders, compressed files and other encodings parse to the same history as a
+// plain file.
 
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { readHistoryFile } from "../cli/files.ts";
@@ -31,7 +32,7 @@ function utf16(text: string, isLittle: boolean): Uint8Array<ArrayBuffer> {
   return new Uint8Array(view.buffer);
 }
 
-/** Writes `files` into a folder of their own. */
+/** Writes `files` to a temporary folder, calls `use`, and removes the folder. */
 async function withFolder(
   files: Record<string, Uint8Array | string>,
   use: (folder: string) => Promise<void>,
@@ -48,7 +49,7 @@ async function withFolder(
   }
 }
 
-/** How one text may arrive. */
+/** Returns the same history in every supported encoding and wrapping. */
 async function formsOf(text: string): Promise<Record<string, Uint8Array | string>> {
   const plain = new TextEncoder().encode(text);
   const lines = text.trimEnd().split("\n");
@@ -164,7 +165,7 @@ Deno.test("logs read the same whatever stands before an event, with tabs and wit
         `${head.replace("jepsen.util", "jepsen.core")}Running test:\n{:concurrency 5}\n` +
         events(seen).map((event) => head + event.replaceAll("\t", separator)).join("\n");
       assertEquals(parseHistory(text(2)).operations.length, 4, head);
-      // 2 is what the register holds at the end; 0 was never in it.
+      // The register's final value is 2. It never held 0.
       assertEquals(verdictOf(text(2)), "linearizable", head);
       assertEquals(verdictOf(text(0)), "illegal", head);
     }

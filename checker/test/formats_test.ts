@@ -1,4 +1,4 @@
-// What is read, and what is refused with which line.
+// Tests the history parsers: accepted formats, and the line numbers in errors.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import {
@@ -121,7 +121,7 @@ Deno.test("ill-formed lines are errors with their line number", () => {
   assert(failure(`${good}\n{"type":"ok"}`).startsWith('line 2: an event needs a "process"'));
   assert(failure(`${good}\n[1]`).startsWith("line 2: an event must be a map"));
   assert(failure('{"process":1,"type":"invoke"}').startsWith("line 1: an invocation needs"));
-  // Two halves that would join into one whole.
+  // These two malformed lines would form valid JSON if they were joined.
   assert(
     failure(`${good}\n{"process":2,"type":"invoke","f":"read","x":[\n1]}`).startsWith("line 2"),
   );

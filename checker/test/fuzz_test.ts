@@ -1,5 +1,6 @@
-// Differential fuzzing: every algorithm against the brute-force reference, over random small histories of every
-// model. PONTOON_TEST_SEED replays a run, PONTOON_FUZZ_HISTORIES sets how many (default 40,000).
+// Differential fuzzing of every algorithm against the brute-force reference, on small random
+// histories of every model. `PONTOON_TEST_SEED` replays a run, and `PONTOON_FUZZ_HISTORIES` sets
+// the number of histories (default 40,000).
 
 import { assert, assertEquals } from "@std/assert";
 import { check, type CheckOptions } from "../check.ts";
@@ -57,7 +58,8 @@ for (const [name, shape] of Object.entries(SHAPES)) {
         history = randomHistory(shape, random, OPERATIONS_MAX);
         const expected = isLinearizable(history, shape.model);
         if (expected) legal++;
-        // All ways on some, the default on all.
+        // Check every history with the default options, and every fourth one with fast paths
+        // disabled too.
         const ways = at % 4 === 0 ? WAYS : WAYS.slice(0, 1);
         for (const way of ways) {
           const { verdict } = check(history, shape.model, way);
@@ -83,7 +85,8 @@ Deno.test("many equal operations of unknown outcome are decided as if each were 
   const apart = { ...register(0), usesProcess: true };
   const decided = { linearizable: 0, illegal: 0, unknown: 0 };
   for (let i = 0; i < 200; i++) {
-    // More than fit into one word; most are of one value, and few are called before the reads end.
+    // Use more optional operations than fit in one bitset word. Most write the same value, and some
+    // are called only after the reads.
     const unknown = Array.from({ length: 70 }, (_, k): Operation => ({
       process: 100 + k,
       call: draw(2) * 100 + draw(20),

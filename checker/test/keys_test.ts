@@ -1,4 +1,5 @@
-// Histories of many registers, locks, sets or queues at once, and what a read of null says.
+// Tests histories with many independent registers, locks, sets or queues, and the meaning of null
+// reads.
 
 import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { reportJson, reportText } from "../cli/report.ts";
@@ -58,7 +59,7 @@ Deno.test("Jepsen's independent [key value] is a key and a value", () => {
   // Key 7 holds 1 when it is read; key 8 holds 2 when the cas replaces it.
   assertEquals(verdictOf(history("1"), "cas-register"), "linearizable");
   assertEquals(verdictOf(history("2"), "cas-register"), "illegal");
-  // Nothing is known of what the read saw, unless nil is a value: key 7 was written before.
+  // By default, nil matches any value. As a value it is illegal, because key 7 was already written.
   assertEquals(verdictOf(history("nil"), "cas-register"), "linearizable");
   assertEquals(verdictOf(history("nil"), "cas-register", { nil: "absent" }), "illegal");
 });
@@ -115,7 +116,7 @@ Deno.test("a read of null says nothing in EDN and null elsewhere, or what the op
   for (const [text, meaning] of [[edn, "unknown"], [ndjson, "absent"]] as const) {
     const { nil, nilReadCount } = parseHistory(text);
     assertEquals([nil, nilReadCount], [meaning, 1]);
-    // 1 was written and never taken back: a read that saw nothing there lost it.
+    // The register holds 1, so reading the value null would mean that the write was lost.
     assertEquals(verdictOf(text, "register", { nil: "absent" }), "illegal");
     assertEquals(verdictOf(text, "register", { nil: "unknown" }), "linearizable");
     assertEquals(

@@ -1,9 +1,9 @@
-// A history of 10,000 overlapping operations, for the page's test and its benchmark.
+// Fixture of 10,000 overlapping operations for the HTML report's test and benchmark.
 
 import { check } from "../check.ts";
 import { appendKv, type Operation } from "../mod.ts";
 
-/** 20 processes appending to 5 keys, with the checker's verdict. */
+/** Returns a history of 20 processes appending to 5 keys, with its model and verdict. */
 export function largeHistory() {
   const history: Operation[] = [];
   for (let i = 0; i < 10_000; i++) {

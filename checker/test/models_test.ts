@@ -1,4 +1,4 @@
-// Models against simpler ones that say the same: revisions enumerated instead of bounded, and laws of values.
+// Tests the models against simpler equivalents that enumerate revisions, and tests value equality.
 
 import { assertEquals } from "@std/assert";
 import fc from "fast-check";
@@ -23,15 +23,18 @@ import { randomFrom, randomHistory, type Shape, SHAPES, toText } from "./random_
 interface Concrete {
   readonly present: boolean;
   readonly value: Json;
-  /** Of the last change, deletions included. */
+  /** Revision of the last change, including deletions. */
   readonly revision: number;
   readonly mayExpire: boolean;
 }
 
-/** Above every revision that a generated history mentions, with room for every write of one. */
+/**
+ * Upper bound on revisions. It exceeds any generated revision by enough for all writes in a
+ * history.
+ */
 const REVISION_MAX = 16;
 
-/** kv with each unknown revision guessed: all of them are tried. */
+/** Reference for `kv` that enumerates every possible value of an unknown revision. */
 const concreteKv: NondeterministicModel<Concrete, KvOperation> = {
   name: "kv-concrete",
   init: () => ({ present: false, value: null, revision: 0, mayExpire: false }),
@@ -95,7 +98,7 @@ Deno.test("kv() agrees with the model that tries every revision", () => {
   }
 });
 
-/** What check() says of calls on one key, one after the other. */
+/** Returns the verdict for a sequential history on one key. */
 function verdictOf(...steps: [KvOperation["input"], KvOperation["output"]][]): boolean | string {
   const history = steps.map(([input, output], i): KvOperation => ({
     process: 0,
@@ -194,7 +197,7 @@ Deno.test("equalValues() is equality of JSON, whatever the order of fields", () 
   assertEquals(equalValues(null, "null"), false);
 });
 
-/** Operations of one register as fast-check draws and shrinks them: an interval each, on its own process. */
+/** Shrinkable register histories for fast-check. Each operation has a separate process. */
 const registerHistories = fc.array(
   fc.record({
     call: fc.integer({ min: 0, max: 12 }),

@@ -1,4 +1,4 @@
-// Numbers beyond 53 bits: values, times, processes and sequences that JavaScript's numbers would merge.
+// Tests values, times, process IDs and sequence numbers that need more than 53 bits of precision.
 
 import { assertEquals, assertThrows } from "@std/assert";
 import {
@@ -35,10 +35,10 @@ Deno.test("operations with times in nanoseconds keep their order", () => {
     `{"process":1,"call":1700000000000000001,"return":1700000000000000002,"input":{"f":"write","value":1}}
 {"process":1,"call":1700000000000000003,"return":1700000000000000004,"input":{"f":"write","value":2}}
 {"process":2,"call":${start},"return":1700000000000000009,"input":{"f":"read"},"output":1}`;
-  // Called after the write of 2 returned, a read of 1 is stale; called before, it is not.
+  // A read of 1 is stale only if it was called after the write of 2 returned.
   assertEquals(verdictOf(history("1700000000000000005")), "illegal");
   assertEquals(verdictOf(history("1700000000000000004")), "linearizable");
-  // Years apart, where no number holds the distance either.
+  // Here even the difference between the positions exceeds 53 bits.
   assertEquals(verdictOf(history("1700000000000000005").replace("000009", "000009000")), "illegal");
   assertEquals(
     verdictOf(history("1700000000.0000000005").replaceAll(/(17\d{8})(0{8}\d)\b/g, "$1.0$2")),
@@ -80,7 +80,7 @@ Deno.test("transactions keep large values, keys and times apart", () => {
 {"process":0,"type":"invoke","f":"txn","value":[["r","x",null]]}
 {"process":0,"type":"ok","f":"txn","value":[["r","x",${value}]]}`;
   assertEquals(judge(read("9007199254740992")).verdict, "legal");
-  // A value that was never written.
+  // This value was never written.
   assertEquals(judge(read("9007199254740993")).verdict, "illegal");
   const timed = (call: string) =>
     `{"process":0,"call":1700000000000000001,"return":1700000000000000002,"input":{"f":"txn","value":[["w","x",1]]},"output":[["w","x",1]]}

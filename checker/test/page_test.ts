@@ -1,4 +1,4 @@
-// The page in a real browser: it starts without errors and shows what it should.
+// Tests that the HTML report loads in Chromium without errors and displays the verdict.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { type Browser, chromium, type Page } from "playwright-core";
@@ -18,7 +18,7 @@ function hasChromium(): boolean {
   }
 }
 
-/** One for all tests: its start takes as much time as what is done with it. */
+/** Browser shared by all tests, because launching it takes as long as the tests themselves. */
 let started: Promise<Browser> | undefined;
 
 Deno.test.afterAll(async () => await (await started)?.close());

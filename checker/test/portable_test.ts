@@ -1,10 +1,11 @@
-// The package runs in Node and in a browser: bundled once, checked in Node; and the core names no Deno.
+// Tests that the package is portable: its core uses no Deno API, and its browser bundle runs in
+// Node.
 
 import { assert, assertEquals } from "@std/assert";
 
 const root = new URL("../", import.meta.url);
 
-/** The only folders that may touch Deno: the command line and the tests. */
+/** The only folders that may use Deno APIs. */
 const DENO_FOLDERS: readonly string[] = ["cli", "test"];
 
 async function* sources(folder: URL): AsyncGenerator<URL> {

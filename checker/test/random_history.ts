@@ -1,11 +1,11 @@
-// Random small histories of every model: run against the model itself so that about half are linearizable,
-// then maybe damaged. Reproducible from one seed.
+// Seeded generator of small random histories for every model. It executes operations against the
+// model and corrupts some responses, so that both verdicts occur.
 
 import { isKnown, type Json, type Operation } from "../history/types.ts";
 import { type AnyModel, type AnyNondeterministicModel, deterministic } from "../models/model.ts";
 import { modelNamed } from "../models/registry.ts";
 
-/** A generator of numbers in [0, 1) from a 32-bit seed (mulberry32). */
+/** Returns a mulberry32 generator of numbers in [0, 1) for a 32-bit seed. */
 export function randomFrom(seed: number): () => number {
   let state = seed | 0;
   return () => {
@@ -16,13 +16,13 @@ export function randomFrom(seed: number): () => number {
   };
 }
 
-/** A JSON value in whose type a union's optional fields may be undefined. */
+/** A JSON value, loosely typed because optional fields in a union may be undefined. */
 type Loose = unknown;
 
 export interface Shape {
   readonly model: AnyModel | AnyNondeterministicModel;
   readonly input: (random: () => number) => Loose;
-  /** A response that may or may not fit, for a given input. */
+  /** Returns a random response for the input, which may be impossible in the current state. */
   readonly output: (input: Json, random: () => number) => Json;
   readonly failed?: (input: Json, output: Json) => boolean;
 }
@@ -131,7 +131,7 @@ function multiInput(random: () => number): Json {
   return { f: "txn", value: accesses };
 }
 
-/** Every built-in model with inputs and plausible outputs. */
+/** Input and output generators for each model under test. */
 export const SHAPES: Readonly<Record<string, Shape>> = {
   "register": {
     model: modelNamed({ name: "register", init: 0 }),
@@ -208,8 +208,8 @@ export const SHAPES: Readonly<Record<string, Shape>> = {
 };
 
 /**
- * A history of up to `countMax` operations by up to four processes. Responses are mostly ones that fit when
- * the operation takes effect at a moment in its interval; some are random, so that both verdicts occur.
+ * Generates up to `countMax` operations by up to four concurrent clients. Most responses are valid
+ * for a point within the operation's interval, and the rest are random.
  */
 export function randomHistory(
   shape: Shape,
@@ -259,7 +259,7 @@ export function randomHistory(
   return operations as unknown as Operation[];
 }
 
-/** Draws responses until one fits the present state, then moves it on. */
+/** Draws responses until one is valid in the current state, and advances the state. */
 function takeEffect(
   model: AnyModel,
   states: Map<unknown, unknown>,
@@ -286,7 +286,7 @@ function takeEffect(
   return shape.output(input, random);
 }
 
-/** For messages: the history as it can be pasted into a test. */
+/** Formats a history for failure messages, so that it can be pasted into a test. */
 export function toText(operations: readonly Operation[]): string {
   return operations.map((operation) => JSON.stringify({ ...operation, known: isKnown(operation) }))
     .join("\n");

@@ -1,11 +1,14 @@
-// Histories of Jepsen's own workloads, in their usual shapes.
+// Tests Jepsen's bank, counter, total-queue and long-fork workloads in their usual history formats.
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { check, modelNamed, parseHistory, parseModelReference } from "../mod.ts";
 import { checkTransactions } from "../transactions/mod.ts";
 import { TransactionReader } from "../transactions/reader.ts";
 
-/** Calls as `process f call -> end`; `-> ?` was never answered. Overlapping ones are called together. */
+/**
+ * Builds EDN from calls written as `process f value -> result`, where `?` is an unknown outcome.
+ * Calls in the same group are concurrent.
+ */
 function edn(...groups: string[][]): string {
   const lines: string[] = [];
   for (const group of groups) {

@@ -1,5 +1,5 @@
-// Which anomaly rules out which model. The facts are those of Elle's public tests (github.com/jepsen-io/elle, EPL 2.0)
-// and of the table in transactions/README.md.
+// Tests which anomalies rule out which consistency models. The expectations come from Elle's public
+// tests (github.com/jepsen-io/elle, EPL 2.0) and the table in `transactions/README.md`.
 
 import { assert, assertEquals } from "@std/assert";
 import { ruledOut, strongestOf, timeOrderOf, weakestOf } from "../transactions/consistency.ts";

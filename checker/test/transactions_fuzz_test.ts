@@ -1,5 +1,6 @@
-// Random small histories against a reference that knows no graph search: relations between transactions as matrices,
-// closed by Warshall's algorithm. Both must rule out the same consistency models.
+// Differential fuzzing of the transaction checker. The reference represents dependencies as
+// matrices and closes them with Warshall's algorithm, without any graph search. Both must rule out
+// the same consistency models.
 
 import { assert, assertEquals } from "@std/assert";
 import type { Json } from "../history/types.ts";
@@ -29,7 +30,7 @@ interface Transaction {
   readonly process: number;
   readonly outcome: "ok" | "fail" | "info";
   readonly call: number;
-  /** Infinity: none. */
+  /** Position of the completion. */
   readonly end: number;
   steps: Step[];
 }
@@ -55,13 +56,13 @@ function closure(given: Relation): Relation {
   return closed;
 }
 
-/** `one`, then `two`. */
+/** Returns the composition of two relations: `one` followed by `two`. */
 const compose = (one: Relation, two: Relation): Relation =>
   one.map((row) => row.map((_, b) => row.some((holds, k) => holds && two[k]![b])));
 
 const loops = (given: Relation) => given.some((row, a) => row[a]);
 
-/** Classes of cycles that these dependencies contain. */
+/** Returns the cycle types that the dependencies contain. */
 function classes(
   { ww, wr, rw }: { readonly ww: Relation; readonly wr: Relation; readonly rw: Relation },
   time: Relation,
@@ -106,7 +107,7 @@ function draftTransactions(random: () => number, newSteps: (id: number) => Step[
   return transactions;
 }
 
-/** Mostly different ones: a transaction that reads a key twice rarely agrees with itself here. */
+/** Draws keys that are usually distinct, because two random reads of one key would rarely agree. */
 function drawKeys(random: () => number, keyCount: number): number[] {
   const keys = Array.from(
     { length: 1 + Math.floor(random() * 3) },
@@ -125,7 +126,10 @@ function events(transactions: readonly Transaction[]): TransactionEvent[] {
   }).sort((a, b) => a.at - b.at).map(({ event }) => event);
 }
 
-/** The models that the reference rules out, beside those that anomalies without a cycle do. */
+/**
+ * Asserts that the verdict rules out the same models as the reference, given the same non-cycle
+ * anomalies.
+ */
 function compare(
   transactions: readonly Transaction[],
   relations: Parameters<typeof classes>[0],
@@ -153,10 +157,10 @@ function compare(
       order === "realtime")
   );
   assertEquals([...verdict.strongest].sort(), strongestOf(new Set(possible)).sort(), name);
-  // A transaction that contradicts itself has dependencies that count for nothing beside that.
+  // The dependencies of an internally inconsistent transaction are not meaningful.
   if (!found.includes("internal") && !found.includes("future-read")) {
     const implied = impliedAnomalies(found);
-    // A circle of inferred writes may be told by what was read.
+    // A cycle of inferred write-write edges may be reported as G1c, using write-read edges instead.
     const isTold = (type: string) =>
       implied.has(type) || type === "G0" && verdict.model === "rw-register" && implied.has("G1c");
     assertEquals(ofData.filter((type) => !isTold(type)), [], name);
@@ -189,7 +193,7 @@ Deno.test("list-append: random histories rule out what the reference says", () =
             random() < 0.5 ? ["append", draw(keyCount), ++element] : ["r", draw(keyCount), null],
         ),
     );
-    // Any order of the appends, and reads of any beginning of it, mostly a recent one.
+    // Choose an order for the appends. Each read then returns a random prefix of it.
     const lists = Array.from({ length: keyCount }, () => [] as number[]);
     const isOrderly = random() < 0.7;
     for (const { steps, outcome } of transactions) {
@@ -220,7 +224,7 @@ Deno.test("list-append: random histories rule out what the reference says", () =
         ),
       )
     );
-    /** Place in the order; all that were not seen come after those that were. */
+    /** Returns an element's index in the observed order. Unobserved elements come last. */
     const place = (key: number, value: number) => {
       const at = seen[key]!.indexOf(value);
       return at < 0 ? seen[key]!.length : at;
@@ -240,7 +244,8 @@ Deno.test("list-append: random histories rule out what the reference says", () =
             reads(known[b]!).some(([, l, list]) => k === l && list.at(-1) === v)
           ),
       ),
-      // What the reader itself appended in between replaced what it read.
+      // If the reader itself appended first, its own append is what overwrote the version that it
+      // read.
       rw: relation(
         known.length,
         (a, b) =>
@@ -264,7 +269,10 @@ Deno.test("list-append: random histories rule out what the reference says", () =
   }
 });
 
-/** What is known of the order of a key's values, source by source; one that contradicts those before it is left out. */
+/**
+ * Infers a key's version order from each source in turn, skipping a source that contradicts earlier
+ * ones.
+ */
 function versionOrder(
   known: readonly Transaction[],
   key: number,
@@ -337,7 +345,7 @@ Deno.test("rw-register: random histories rule out what the reference says", () =
             : [["r", key, null]];
         }),
     );
-    // In turn, but a read may find an older value.
+    // Execute the transactions sequentially, but let some reads return stale values.
     const held = Array.from({ length: keyCount }, (): (number | null)[] => [null]);
     const staleShare = random() < 0.5 ? 0.05 : 0.5;
     for (const transaction of transactions) {

@@ -1,5 +1,5 @@
-// Histories whose anomalies are known. Most restate cases of Elle's public tests (github.com/jepsen-io/elle,
-// EPL 2.0) in the notation below; the verdicts are the ones given there.
+// Tests histories with known anomalies. Most cases and their verdicts are restated from Elle's
+// public tests (github.com/jepsen-io/elle, EPL 2.0) in the notation below.
 
 import { assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { HistoryError } from "../mod.ts";
@@ -14,12 +14,15 @@ import {
 } from "../transactions/mod.ts";
 
 type History = (model: TransactionModel) => TransactionEvent[];
-/** By asked consistency: the verdict, the anomalies it forbids, the weakest models ruled out. */
+/**
+ * For each requested model: the verdict, the forbidden anomalies found, and the weakest models
+ * ruled out.
+ */
 type Expected = Readonly<Partial<Record<ConsistencyModel, string>>>;
 
 /**
- * `x+1` appends, `x=1,2` reads a list, `x:=1` writes, `x=1` reads a register, `x=` reads nothing; `fail:` and `info:`
- * before the steps tell how the transaction ended.
+ * Parses a transaction. `x+1` appends, `x=1,2` reads a list, `x:=1` writes, `x=1` reads a register,
+ * and `x=` reads an empty key. A prefix of `fail:` or `info:` sets the outcome.
  */
 function parse(text: string, model: TransactionModel): {
   readonly outcome: "ok" | "fail" | "info";
@@ -39,14 +42,14 @@ function parse(text: string, model: TransactionModel): {
   };
 }
 
-/** Ends without calls, all of one process. */
+/** Builds a history of completions without invocations, all by one process. */
 const ended = (...texts: string[]): History => (model) =>
   texts.map((text) => {
     const { outcome, steps } = parse(text, model);
     return { process: 0, type: outcome, value: steps };
   });
 
-/** One after the other; a number before a text names the process. */
+/** Builds a sequential history. A number selects the process for the following transactions. */
 const inTurn = (...items: (number | string)[]): History => (model) => {
   let process = 0;
   return items.flatMap((item) => {
@@ -68,7 +71,7 @@ function callAndEnd(
   return [{ process, type: "invoke", value: asked }, { process, type: outcome, value: steps }];
 }
 
-/** All are called before the first ends. */
+/** Builds a history in which all transactions are concurrent. */
 const together = (...texts: string[]): History => (model) => {
   const pairs = texts.map((text) => callAndEnd(0, text, model));
   return [...pairs.map(([call]) => call), ...pairs.map(([, end]) => end)];
@@ -280,7 +283,8 @@ Deno.test("list-append: the only read skew is found in a crowd of write skews, h
     { process: 0, type: "ok", value: steps },
   ];
   const upTo = (end: number) => Array.from({ length: end }, (_, i) => i);
-  // Each appends to the ring after the one before it; the last one missed what the first one wrote elsewhere.
+  // Each transaction appends to the ring after its predecessor. The last misses the first one's
+  // other write.
   const ring = upTo(length).flatMap((i) => {
     const other: Step = i === 0
       ? ["append", "far", 1]

@@ -1,4 +1,4 @@
-// Files of transactional histories: every way to write the same events gives the same record, however the bytes arrive.
+// Tests that `TransactionReader` produces the same record for every notation and chunk size.
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { HistoryError } from "../history/types.ts";

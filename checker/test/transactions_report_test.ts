@@ -1,4 +1,4 @@
-// What a reader gets to see of a verdict over transactions: the command's text, JSON and page.
+// Tests the text and HTML reports of the transaction checker.
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { reportTransactions } from "../cli/transactions.ts";

@@ -1,4 +1,4 @@
-// Operations of unknown outcome belong to a partition too, though no answer named it.
+// Tests how `kvTxn` infers the partition of operations that do not record one.
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { check, checkApplied, HistoryError, kvTxn, type Operation } from "../mod.ts";
@@ -8,7 +8,7 @@ interface Told {
   readonly output?: Operation["output"];
 }
 
-/** Calls one after the other; without an output the outcome is unknown. */
+/** Builds a sequential history. An operation without an output has an unknown outcome. */
 function historyOf(...calls: readonly (readonly [input: unknown, told: Told])[]): Operation[] {
   return calls.map(([input, { partition, output }], i) => ({
     process: i,
@@ -76,6 +76,6 @@ Deno.test("where it can't be told to which partition an operation belongs, the h
     HistoryError,
     "two partitions",
   );
-  // Nothing has to be told where every operation says it, or none.
+  // No inference is needed if no operation records a partition.
   assertEquals(check(historyOf([range, {}], [put("a", 1), {}]), kvTxn()).verdict, "linearizable");
 });

@@ -1,4 +1,5 @@
-// Histories come from systems under test, so their text and their shape are untrusted.
+// Tests hostile input. Histories come from systems under test, so their text and shape are
+// untrusted.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { main } from "../cli/main.ts";

@@ -1,4 +1,4 @@
-// Recorded histories, proofs, limits, and the command line.
+// Tests verdicts on recorded histories, counterexamples, resource limits and the command line.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { defaultDataFolder, runConformance } from "../cli/conformance.ts";
@@ -59,7 +59,7 @@ Deno.test("a stale read is explained by what the register held", () => {
   for (const without of [[], ["zones"]] as const) {
     const { verdict, counterexample } = check(history, register(0), { without });
     assertEquals(verdict, "illegal");
-    // What came before the write of 2 can't matter: it is named, not part of the proof.
+    // The earlier write is irrelevant, so it appears in the explanation but not in the sub-history.
     if (without.length > 0) assertEquals([...counterexample!.operations], [1, 2]);
     assertEquals(counterexample!.blocked, 2);
     assert(counterexample!.minimal && counterexample!.verified);
@@ -79,7 +79,7 @@ Deno.test("a read of what was overwritten is told in two operations, however muc
       ? [{ f: "get", key: "k" }, { status: 200, value: i, revision: i + 1 }]
       : [{ f: model === "append-kv" ? "get" : "read", key: "k" }, `${i}`];
   for (const name of ["kv", "append-kv", "register", "cas-register"]) {
-    // Writes overlap one another; a value is written twice, so that the zones don't apply.
+    // Writes overlap, and one value is written twice so that the zone check does not apply.
     const history = Array.from({ length: 60 }, (_, i) => {
       const [input, output] = write(name, i === 30 && name !== "kv" ? 29 : i);
       return op(i % 2, 10 * i, 10 * i + 15, input, output);
@@ -135,7 +135,7 @@ Deno.test("witness first accepts an order only if it fits, and falls back otherw
     }, applied);
   const right = [put(1, 0, 1, 1, 1), put(2, 2, 2, 2, 2)];
   assertEquals(check(right, kv()).partitions[0]!.method, "witness");
-  // Wrong hints on a right history: still linearizable, by search.
+  // The applied positions are wrong, but the search still finds a linearization.
   const later = { ...put(1, 0, 2, 2, 4), return: 9 };
   const misled = [later, put(2, 1, 1, 1, 5)];
   const verdict = check(misled, kv());
@@ -157,10 +157,11 @@ Deno.test("limits end in unknown, with a reason", () => {
   assertStringIncludes(byTime.reason!, "time");
 });
 
-/** One hard key, and one whose refutation is a single read. */
+/** Builds a history with one key that is hard to decide and one key with a single illegal read. */
 function hardAndEasy(): Operation[] {
   const history: Operation[] = [];
-  // Every letter is in the text that is read, and may have come after the put: only trying tells that none is "!".
+  // Every letter appears in the read's result, so no append can be pruned. Only an exhaustive
+  // search shows that the final "!" is impossible.
   const letters = Array.from({ length: 40 }, (_, i) => String.fromCharCode(97 + i));
   letters.forEach((value, i) => {
     const f = i === 0 ? "put" : "append";
@@ -187,7 +188,7 @@ Deno.test("an easy refutation is not hidden behind a hard partition", async () =
 
 Deno.test("threads give the verdict that one thread gives", async () => {
   const history = hardAndEasy().filter(({ input }) => (input as { key: string }).key === "hard");
-  // Two hard keys: each goes to a thread of its own and runs out of steps.
+  // Each of the two hard keys goes to a separate thread and runs out of steps.
   const two = [
     ...history,
     ...history.map((operation) => ({
@@ -217,7 +218,7 @@ Deno.test("independence is found where the model declares none", () => {
 });
 
 Deno.test("non-deterministic models are checked over sets of states", () => {
-  // A coin that may land on either side each time it is tossed.
+  // Each toss of the coin may produce either side.
   const coin: NondeterministicModel<string, Operation<string, string>> = {
     name: "coin",
     init: () => "heads",
@@ -244,7 +245,7 @@ Deno.test("taking a read away keeps a linearizable history linearizable, for eve
       const history = randomHistory(shape, random, 12);
       if (check(history, shape.model, { minimize: "none" }).verdict !== "linearizable") continue;
       const at = Math.floor(random() * history.length);
-      // An observer can go, and any answer can be forgotten.
+      // Any observer can be removed, and any outcome can be made unknown.
       const forgotten = history.with(at, { ...history[at]!, return: undefined });
       const cut = shape.model.observes?.(history[at]!) ? history.toSpliced(at, 1) : forgotten;
       const options = { allowEmpty: true, minimize: "none" } as const;
@@ -374,7 +375,7 @@ Deno.test("the command's exit codes tell illegal histories from what could not b
     const nothing = await run('{"process":"nemesis","type":"info","f":"kill"}\n');
     assertEquals(nothing.code, 2);
     assertStringIncludes(nothing.out, "no operation happened");
-    // The page can't be written: no verdict of the history.
+    // A failure to write the report must not look like a verdict.
     const failed = await run(write + read(1), "--html", "/dev/full");
     assertEquals(failed.code, 70, failed.error);
   } finally {

@@ -1,3 +1,5 @@
+// Tests for `checkWatch`, which compares watch streams with the writes that caused them.
+
 import { assertEquals } from "@std/assert";
 import { checkWatch, type WatchedEvent, type WatchedWrite } from "../mod.ts";
 

@@ -1,11 +1,11 @@
-// What the two models share: they tell anomalies that need no cycle, add dependencies to the graph, and explain a
-// dependency that a cycle was found to use.
+// Interface shared by the list-append and rw-register analyses. An analysis reports non-cycle
+// anomalies, adds dependencies to the graph, and explains the edges of a cycle.
 
 import type { Json } from "../history/types.ts";
 import type { Step } from "./cycle_search.ts";
 import type { GraphBuilder } from "./graph.ts";
 
-/** Why `from` comes before `to`, in the model's terms. */
+/** The key and values that justify a dependency edge. */
 export interface Reason {
   readonly type: "ww" | "wr" | "rw";
   readonly key: Json;
@@ -14,8 +14,13 @@ export interface Reason {
 }
 
 export interface Analysis {
-  /** Adds the edges `ww`, `wr` and `rw`. */
+  /** Adds the write-write, write-read and read-write edges to the graph. */
   addDependencies(graph: GraphBuilder): void;
-  /** @param asSeen prefer what one saw of the other to an order of writes that is only inferred */
+  /**
+   * Returns the justification for an edge.
+   *
+   * @param asSeen Whether to prefer an observed write-read dependency to an inferred write-write
+   * one.
+   */
   explain(step: Step, asSeen: boolean): Reason;
 }

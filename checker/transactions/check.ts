@@ -1,5 +1,6 @@
-// Judges a transactional history: anomalies that show in single transactions, then cycles of dependencies, then which
-// consistency models these rule out.
+// Elle-style checker for transactional isolation. It finds anomalies that involve no cycle,
+// searches the dependency graph for cycles, and derives the consistency models that these anomalies
+// rule out.
 
 import { HistoryError } from "../history/types.ts";
 import type { Analysis } from "./analysis.ts";
@@ -30,7 +31,8 @@ import type { TransactionInput, TransactionOptions, TransactionVerdict } from ".
 const EXAMPLES_MAX_DEFAULT = 10;
 
 /**
- * Judges whether a history of transactions keeps to a consistency model, and says which ones are ruled out.
+ * Checks whether a transactional history satisfies a consistency model, and reports which models it
+ * rules out.
  *
  * @example
  * ```ts ignore
@@ -44,8 +46,9 @@ const EXAMPLES_MAX_DEFAULT = 10;
  * verdict.anomalyTypes; // ["G2-item"]
  * ```
  *
- * @param history events in the order of the record, whole operations, or a record
- * @throws HistoryError when the history is ill-formed, holds no transaction, or has a value written twice
+ * @param history Events in recorded order, complete operations, or a `TransactionRecord`.
+ * @throws HistoryError if the history is malformed, has no transactions, or writes a value to a key
+ * twice.
  */
 export function checkTransactions(
   history: Iterable<TransactionInput> | TransactionRecord,
@@ -65,7 +68,8 @@ export function checkTransactions(
   if (implied.length === 0 || all.findings.types.length === 0) {
     return verdictOf(record, consistency, all, ruledOut(all.findings.types), startedAt);
   }
-  // What follows from an order that only some models imply speaks against these alone: one more order at a time.
+  // An anomaly that depends on an implied version order rules out only the models that imply that
+  // order. Add the orders one at a time to attribute each anomaly correctly.
   const impossible = new Set<ConsistencyModel>();
   let telling: Judgement | undefined;
   for (let count = 0; count <= implied.length; count++) {
@@ -83,7 +87,7 @@ export function checkTransactions(
 interface Judgement {
   readonly findings: Findings;
   readonly order: TimeOrder;
-  /** Cycles that are there without an order in time beyond that of each process. */
+  /** Cycle types that exist under process order alone, without real-time order. */
   readonly sessions: readonly AnomalyType[];
   readonly isEmpty: boolean;
 }
@@ -143,7 +147,7 @@ function verdictOf(
   const not = weakestOf(impossible);
   const undecided = ruledOut(findings.undecided);
   const sessionless = ruledOut(sessions);
-  // What goes by an order in time that was not looked at was not judged.
+  // A model can be reported as possible only if the time order that it requires was checked.
   const possible = CONSISTENCY_MODELS.filter((model) =>
     JUDGED_IN_FULL.has(model) && !impossible.has(model) && !undecided.has(model) &&
     !sessionless.has(model) &&

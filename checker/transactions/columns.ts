@@ -1,9 +1,9 @@
-// Growing columns of integers and a hash table from pairs of them: what a history of a million transactions is
-// kept in. Knows nothing of transactions.
+// Growable integer arrays and a hash table of integer pairs. They store histories of millions of
+// transactions without per-item objects.
 
 const CAPACITY_MIN = 64;
 
-/** A list of 32-bit integers that grows at its end. Read `items[i]` for i < `length`. */
+/** Growable array of 32-bit integers. `items[i]` is valid for `i < length`. */
 export class Column {
   items: Int32Array<ArrayBuffer>;
   length = 0;
@@ -17,7 +17,7 @@ export class Column {
     this.items[this.length++] = value;
   }
 
-  /** Makes room for more. */
+  /** Ensures capacity for `count` more items. */
   reserve(count: number): void {
     const needed = this.length + count;
     if (needed <= this.items.length) return;
@@ -27,23 +27,23 @@ export class Column {
   }
 }
 
-/** Numbers distinct pairs of integers 0, 1, 2, … in the order in which they are first seen. */
+/** Assigns consecutive IDs, starting at 0, to distinct pairs of integers. */
 export class PairTable {
   readonly first: Column = new Column();
   readonly second: Column = new Column();
-  /** Number + 1 of the pair in each slot; 0: free. Open addressing, at most half full. */
+  /** Open-addressing table, at most half full. A slot holds a pair's ID + 1, or 0 if it is free. */
   #slots = new Int32Array(CAPACITY_MIN * 2);
 
   get size(): number {
     return this.first.length;
   }
 
-  /** The pair's number, or -1 if it has none. */
+  /** Returns the pair's ID, or -1 if it has not been added. */
   find(a: number, b: number): number {
     return this.#slots[this.#slotOf(a, b)]! - 1;
   }
 
-  /** The pair's number; a new one if it has none. */
+  /** Returns the pair's ID, adding the pair if necessary. */
   add(a: number, b: number): number {
     const slot = this.#slotOf(a, b);
     const found = this.#slots[slot]! - 1;

@@ -1,17 +1,20 @@
-// Which anomaly is a case of which, which consistency model forbids it, and which model is stronger than which.
+// Hierarchy of consistency models and anomalies: which anomaly implies which, which model forbids
+// it, and which model is stronger than which.
 //
-// Sources: Adya, "Weak Consistency" (1999); Adya, Liskov, O'Neil, "Generalized Isolation Level Definitions" (2000);
-// Bailis et al., "Highly Available Transactions" (2013); Cerone, Bernardi, Gotsman, "A Framework for Transactional
-// Consistency Models with Atomic Visibility" (2015); Daudjee, Salem, "Lazy Database Replication with Snapshot
-// Isolation" (2006). Names and the relations between the variants are those of Elle (github.com/jepsen-io/elle, EPL 2.0).
+// Sources: Adya, "Weak Consistency" (1999); Adya, Liskov, O'Neil, "Generalized Isolation Level
+// Definitions" (2000); Bailis et al., "Highly Available Transactions" (2013); Cerone, Bernardi,
+// Gotsman, "A Framework for Transactional Consistency Models with Atomic Visibility" (2015);
+// Daudjee, Salem, "Lazy Database Replication with Snapshot Isolation" (2006). The names and the
+// relations between the variants follow Elle (github.com/jepsen-io/elle, EPL 2.0).
 
 /**
- * Something that a register's values are taken to obey, so that their order can be told. The transactions read and
- * write values, not versions: without any of these little is known of which value replaced which.
+ * Assumptions from which the order of a register's versions can be inferred. Reads and writes alone
+ * reveal little about which value overwrote which.
  *
- * - `writes-follow-reads`: a transaction that reads a key and writes it replaces what it read.
- * - `sequential-keys`: each process sees a key's values in their order.
- * - `linearizable-keys`: each key by itself is linearizable.
+ * - `writes-follow-reads`: a transaction that reads and then writes a key overwrites the value that
+ *   it read.
+ * - `sequential-keys`: each process observes a key's versions in order.
+ * - `linearizable-keys`: each key is individually linearizable.
  */
 export const VERSION_ORDERS = [
   "writes-follow-reads",
@@ -24,7 +27,7 @@ const DATA_CYCLES = ["G0", "G1c", "G-single-item", "G-nonadjacent-item", "G2-ite
 export type DataCycle = typeof DATA_CYCLES[number];
 export type CycleType = DataCycle | `${DataCycle}-process` | `${DataCycle}-realtime`;
 
-/** Anomalies that the checker finds. */
+/** Anomaly types that the checker detects. */
 export type AnomalyType =
   | CycleType
   | "G1a"
@@ -38,7 +41,10 @@ export type AnomalyType =
   | "cyclic-versions"
   | "garbage-read";
 
-/** Of each anomaly those that it is a case of. Classes that need predicates are here for the models that name them. */
+/**
+ * Maps each anomaly to the more general anomalies that it implies. Predicate anomalies are never
+ * detected directly, but some models are defined in terms of them.
+ */
 const CASE_OF: Readonly<Record<string, readonly string[]>> = {
   "G0": ["G1c", "G0-process"],
   "G0-process": ["G1c-process", "G0-realtime"],
@@ -82,9 +88,9 @@ const CASE_OF: Readonly<Record<string, readonly string[]>> = {
 };
 
 interface ModelFacts {
-  /** The next weaker models: what satisfies this one satisfies them. */
+  /** The next weaker models, which this model implies. */
   readonly implies: readonly string[];
-  /** What it forbids beyond those. */
+  /** Anomalies that this model forbids in addition to those that the weaker models forbid. */
   readonly forbids: readonly string[];
 }
 
@@ -160,12 +166,12 @@ const MODELS = {
 
 export type ConsistencyModel = keyof typeof MODELS;
 
-/** Weaker ones first. */
+/** All supported consistency models, weakest first. */
 export const CONSISTENCY_MODELS = Object.keys(MODELS) as readonly ConsistencyModel[];
 
 /**
- * Models of which every violation that can show without predicates is looked for. The others forbid more than is known
- * here: that they are ruled out is certain, that they hold is not.
+ * Models for which the checker detects every violation that is visible without predicate reads. It
+ * can rule out the other models, but cannot confirm them.
  */
 export const JUDGED_IN_FULL: ReadonlySet<ConsistencyModel> = new Set<ConsistencyModel>([
   "read-uncommitted",
@@ -184,7 +190,7 @@ export const JUDGED_IN_FULL: ReadonlySet<ConsistencyModel> = new Set<Consistency
   "strict-serializable",
 ]);
 
-/** Other names by which the models go. */
+/** Alternative names for the models. */
 const ALIASES: ReadonlyMap<string, ConsistencyModel> = new Map(Object.entries(
   {
     "PL-1": "read-uncommitted",
@@ -204,19 +210,19 @@ const ALIASES: ReadonlyMap<string, ConsistencyModel> = new Map(Object.entries(
   } as const,
 ));
 
-/** The model of that name, its own or another one it goes by. */
+/** Returns the model with the given name or alias, or undefined. */
 export function consistencyNamed(name: string): ConsistencyModel | undefined {
   return Object.hasOwn(MODELS, name) ? name as ConsistencyModel : ALIASES.get(name);
 }
 
-/** Everything that can be reached from `from`, itself included. */
+/** Returns the reflexive transitive closure of `from` under `next`. */
 function closure(from: Iterable<string>, next: (name: string) => readonly string[]): Set<string> {
   const reached = new Set(from);
   for (const name of reached) for (const more of next(name)) reached.add(more);
   return reached;
 }
 
-/** The anomalies that are there as soon as these are, themselves included. */
+/** Returns `types` and all anomalies that they imply. */
 export function impliedAnomalies(types: Iterable<string>): ReadonlySet<string> {
   return closure(types, (type) => CASE_OF[type] ?? []);
 }
@@ -225,7 +231,7 @@ function weakerModels(model: ConsistencyModel): ReadonlySet<string> {
   return closure([model], (name) => MODELS[name as ConsistencyModel].implies);
 }
 
-/** The models that can't hold where these anomalies are. */
+/** Returns the models that these anomalies rule out. */
 export function ruledOut(types: Iterable<string>): ReadonlySet<ConsistencyModel> {
   const present = impliedAnomalies(types);
   const broken = (name: string) =>
@@ -233,12 +239,12 @@ export function ruledOut(types: Iterable<string>): ReadonlySet<ConsistencyModel>
   return new Set(CONSISTENCY_MODELS.filter((model) => [...weakerModels(model)].some(broken)));
 }
 
-/** Whether a system that promises `model` may not show this anomaly. */
+/** Returns whether `model` forbids the anomaly. */
 export function forbids(model: ConsistencyModel, type: AnomalyType): boolean {
   return ruledOut([type]).has(model);
 }
 
-/** Those of `models` that none of the others is weaker than. */
+/** Returns the minimal elements of `models`. */
 export function weakestOf(models: ReadonlySet<ConsistencyModel>): ConsistencyModel[] {
   return [...models].filter((model) =>
     ![...weakerModels(model)].some((weaker) =>
@@ -247,7 +253,7 @@ export function weakestOf(models: ReadonlySet<ConsistencyModel>): ConsistencyMod
   );
 }
 
-/** Those of `models` that none of the others is stronger than. */
+/** Returns the maximal elements of `models`. */
 export function strongestOf(models: ReadonlySet<ConsistencyModel>): ConsistencyModel[] {
   const covered = new Set<string>();
   for (const model of models) {
@@ -256,10 +262,10 @@ export function strongestOf(models: ReadonlySet<ConsistencyModel>): ConsistencyM
   return [...models].filter((model) => !covered.has(model));
 }
 
-/** What a model says about the order of transactions that do not touch the same keys. */
+/** Ordering constraint that a model imposes in addition to data dependencies. */
 export type TimeOrder = "none" | "process" | "realtime";
 
-/** The order in time that a model must be judged by. */
+/** Returns the time order that is needed to check `model`. */
 export function timeOrderOf(model: ConsistencyModel): TimeOrder {
   const names = [...weakerModels(model)];
   const mentions = (suffix: string) =>
@@ -269,7 +275,7 @@ export function timeOrderOf(model: ConsistencyModel): TimeOrder {
   return mentions("-realtime") ? "realtime" : mentions("-process") ? "process" : "none";
 }
 
-/** What the values of a register obey wherever the model holds. */
+/** Returns the version orders that `model` implies. */
 export function versionOrdersOf(model: ConsistencyModel): readonly VersionOrder[] {
   const weaker = weakerModels(model);
   const orders: readonly (readonly [ConsistencyModel, VersionOrder])[] = [
@@ -280,7 +286,7 @@ export function versionOrdersOf(model: ConsistencyModel): readonly VersionOrder[
   return orders.filter(([name]) => weaker.has(name)).map(([, order]) => order);
 }
 
-/** All types, worst first: what a report lists them by. */
+/** All anomaly types in report order, most severe first. */
 export const ANOMALY_TYPES: readonly AnomalyType[] = [
   "garbage-read",
   "duplicate-elements",

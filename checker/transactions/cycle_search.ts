@@ -1,23 +1,29 @@
-// Finds the smallest cycle of a class: breadth first from each transaction that such a cycle may begin at, on paths
-// whose edges the class allows. The work is bounded; what is found is a cycle in any case.
+// Breadth-first search for the shortest dependency cycle of a given class. It starts from each
+// candidate transaction and follows only the edge types that the class allows. The work is bounded,
+// so a result is always a real cycle but may not be the shortest.
 
 import { type Graph, PROCESS, REALTIME, RW, VIA } from "./graph.ts";
 
-/** Which cycles belong to a class: they begin with an edge of `first` and go on with edges of `rest`. */
+/**
+ * A class of cycles. The first edge must match the mask `first`, and the others must match `rest`.
+ */
 export interface CycleClass {
   readonly first: number;
   readonly rest: number;
-  /** No two `RW` edges may follow each other, not even across the beginning. */
+  /** Whether adjacent `RW` edges are forbidden, including the last and first edge of the cycle. */
   readonly apart: boolean;
 }
 
-/** Where to look for it. */
+/** The part of the graph to search. */
 export interface SearchArea {
-  /** Transactions that such a cycle may begin at. */
+  /** Transactions at which a cycle may start. */
   readonly starts: readonly number[];
-  /** Number of the area of each node; a cycle stays in one. Of a class that is `apart`: of each node twice (graph.ts). */
+  /**
+   * Component of each node. A cycle stays within one component. For an `apart` class there are two
+   * entries per node (see `apartComponentsOf`).
+   */
   readonly areaOf: Int32Array;
-  /** If given: nodes that rank below the start can't lead back to it. */
+  /** Optional topological ranks. A node with a lower rank than the start cannot reach the start. */
   readonly rank?: Int32Array;
 }
 
@@ -32,19 +38,20 @@ export interface FoundCycle {
   readonly smallest: boolean;
 }
 
-/** Whether one transaction comes before another in time, by the order that the search goes by. */
+/** Returns whether `from` precedes `to` in the time order being checked. */
 export type Precedes = (from: number, to: number) => boolean;
 
-/** Edges that one search may look at. */
+/** Maximum number of edges that one search may visit. */
 const EDGES_MAX = 30_000_000;
 
-/** Searches one graph; keeps its tables from one search to the next. */
+/** Searches one graph for cycles, reusing its arrays between searches. */
 export class CycleSearch {
   readonly #graph: Graph;
   readonly #precedes: Precedes;
   readonly #isOver: () => boolean;
-  // By place: a node and whether it was reached by an RW edge, where that matters.
-  /** Number of the search that saw it last. */
+  // These arrays are indexed by `place`: twice the node, plus 1 if an `apart` search arrived by an
+  // `RW` edge.
+  /** ID of the last search that visited each place. */
   readonly #seen: Int32Array;
   readonly #parent: Int32Array;
   readonly #edge: Int32Array;
@@ -60,11 +67,14 @@ export class CycleSearch {
     this.#edge = new Int32Array(graph.nodeCount * 2);
   }
 
-  /** The smallest cycle of the class in the area, or undefined if there is none. */
+  /**
+   * Returns the shortest cycle of the class, undefined if there is none, or "cut-short" if a limit
+   * was reached before any was found.
+   */
   find(cycleClass: CycleClass, area: SearchArea): FoundCycle | undefined | "cut-short" {
     this.#edgesLeft = EDGES_MAX;
     let best: Step[] | undefined;
-    // Most cycles have two steps, and looking for those alone is quick.
+    // Most cycles have length 2, and searching for those first is cheap.
     for (const limit of [2, Infinity]) {
       for (const start of area.starts) {
         const most = best === undefined ? limit : best.length - 1;
@@ -79,7 +89,7 @@ export class CycleSearch {
     return best === undefined ? undefined : { steps: best, smallest: true };
   }
 
-  /** A smallest cycle through `start` of at most `most` steps. */
+  /** Returns a shortest cycle through `start` with at most `most` steps. */
   #from(
     start: number,
     { first: firstMask, rest, apart }: CycleClass,
@@ -93,7 +103,8 @@ export class CycleSearch {
     const origin = start * 2;
     const area = areaOf[apart ? origin : start]!;
     const lowest = rank === undefined ? 0 : rank[start]!;
-    // Places by the number of steps that lead to them. Hubs come first: what they lead to is no step further.
+    // Frontiers of the current and next level. Hubs are expanded first, because leaving a hub costs
+    // no step.
     let hubs: number[] = [];
     let level: number[] = [];
     let nextHubs: number[] = [];
@@ -113,7 +124,10 @@ export class CycleSearch {
       if ((type[edge]! & firstMask) === 0) continue;
       reach(target[edge]! * 2 + (apart && type[edge] === RW ? 1 : 0), origin, edge, true);
     }
-    /** Hubs that `start` leads into and that lead back to it. That is no cycle; from another transaction it is. */
+    /**
+     * Hubs on a path from `start` back to itself. That path is not a cycle, but reaching one of
+     * these hubs from another transaction closes one.
+     */
     let returning: Set<number> | undefined;
     for (let steps = 1; hubs.length + level.length > 0 && steps <= most; steps++) {
       for (let i = 0; i < hubs.length; i++) {
@@ -140,7 +154,8 @@ export class CycleSearch {
           if ((kind & mask) === 0) continue;
           const to = target[edge]! * 2 + (apart && kind === RW ? 1 : 0);
           if (to === origin || returning?.has(to) === true) return this.#pathTo(place, start, kind);
-          // The last step must lead back, which time answers by itself.
+          // Skip a time edge if only the closing step is left, because `#precedes` has covered that
+          // case.
           if ((kind & time) === 0 || steps + 2 <= most) reach(to, place, edge, false);
         }
         if (this.#edgesLeft <= 0) return undefined;
@@ -151,12 +166,12 @@ export class CycleSearch {
     return undefined;
   }
 
-  /** Adds those of `hubs` that lead to one in `returning`. */
+  /** Adds every hub in `hubs` that can reach a hub in `returning`. */
   #spread(returning: Set<number>, hubs: readonly number[]): void {
     const { first, target } = this.#graph;
     for (let before = -1; before !== returning.size;) {
       before = returning.size;
-      // Lines of hubs were followed forwards.
+      // Hub chains were discovered in forward order, so iterating backwards converges faster.
       for (let i = hubs.length - 1; i >= 0; i--) {
         const place = hubs[i]!;
         for (let edge = first[place >> 1]!; edge < first[(place >> 1) + 1]!; edge++) {
@@ -166,7 +181,7 @@ export class CycleSearch {
     }
   }
 
-  /** The steps of the path that `#from` has taken to `place` and of its closing edge, of type `kind`. */
+  /** Reconstructs the cycle from the path to `place` and a closing edge of type `kind`. */
   #pathTo(place: number, start: number, kind: number): Step[] {
     const { transactionCount, type } = this.#graph;
     const steps: Step[] = [];
@@ -178,7 +193,7 @@ export class CycleSearch {
         if (node === start) return steps;
         to = node;
       }
-      // Over hubs the edge that leads into the first one counts.
+      // A path through hubs has the type of the edge that enters the first hub.
       kind = type[this.#edge[place]!]!;
       place = this.#parent[place]!;
     }

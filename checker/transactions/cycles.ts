@@ -1,7 +1,9 @@
-// Looks for cycles of each class, component by component, the worst class first, and tells what it found.
+// Finds and classifies dependency cycles (Adya's G0, G1c, G-single, G-nonadjacent and G2) in each
+// strongly connected component, most severe class first.
 //
-// A class that follows from one already found in the component is not looked for. Where a cycle of data alone exists,
-// one that needs the order in time is told only if it rules out a model that nothing else does.
+// A class is skipped if a cycle already found in the component implies it. If a component has a
+// cycle of data dependencies alone, a cycle that needs process or real-time edges is reported only
+// if it rules out an additional model.
 
 import {
   type AnomalyType,
@@ -37,7 +39,7 @@ import type { TransactionRecord } from "./record.ts";
 import type { Anomaly, Dependency } from "./types.ts";
 import { describeValue } from "./words.ts";
 
-/** Worst first. */
+/** Cycle classes, most severe first. */
 const CLASSES: readonly DataCycle[] = [
   "G0",
   "G1c",
@@ -46,7 +48,7 @@ const CLASSES: readonly DataCycle[] = [
   "G2-item",
 ];
 
-/** What bounds the search. */
+/** Limits on the cycle search. */
 export interface SearchLimits {
   readonly isOver: () => boolean;
 }
@@ -67,7 +69,7 @@ export function findCycles(
   const teller = new Teller(record, analysis, findings);
   const data = time === 0 ? all : componentsOf(graph, DATA, all);
   const dataLevel = new Level(graph, data, 0, "");
-  /** Components that hold a cycle of data alone. */
+  /** Components that contain a cycle of data dependencies alone. */
   const withData = new Set<number>();
   data.members.forEach((members, component) => {
     withData.add(all.of[members[0]!]!);
@@ -84,8 +86,9 @@ export function findCycles(
 }
 
 /**
- * Types of cycles by the order within processes that rule out more than `known` do. A cycle by real time may be one of
- * these too; it is told by real time alone, but models that promise sessions do not hold then.
+ * Returns the process-order cycle types that rule out more models than `known` does. A cycle that
+ * is reported as a real-time cycle may also be a process-order cycle, which rules out the
+ * strong-session models as well.
  */
 export function sessionTypes(
   record: TransactionRecord,
@@ -105,7 +108,7 @@ export function sessionTypes(
   return [...findings.types, ...findings.undecided];
 }
 
-/** Looks only for types that rule out a model which neither `known` nor what was found does. */
+/** Searches only for cycle types that would rule out a model that `known` and `findings` do not. */
 function searchForNews(
   search: CycleSearch,
   level: Level,
@@ -129,7 +132,10 @@ function searchForNews(
   }
 }
 
-/** Components by the edges of some kinds and an order in time, and what the classes need to know of them. */
+/**
+ * Strongly connected components under one time order, with lazily computed subcomponents for each
+ * class.
+ */
 class Level {
   readonly components: Components;
   readonly suffix: "" | "-process" | "-realtime";
@@ -151,7 +157,9 @@ class Level {
     this.suffix = suffix;
   }
 
-  /** A class by its strongest kinds of edges, as Adya has it, and where in a component its cycles can be. */
+  /**
+   * Returns Adya's definition of a cycle class and the part of the component in which it can occur.
+   */
   classIn(component: number, name: DataCycle): readonly [CycleClass, SearchArea] {
     const time = this.#time;
     const { of, members } = this.components;
@@ -205,7 +213,7 @@ function searchComponent(
   }
 }
 
-/** Turns found cycles into anomalies. */
+/** Converts cycles to reported anomalies. */
 class Teller {
   readonly #record: TransactionRecord;
   readonly #analysis: Analysis;
@@ -218,8 +226,9 @@ class Teller {
   }
 
   /**
-   * Returns what the cycle is, by the dependencies that explain it. What was seen explains better than an order of writes
-   * that was inferred; but not if the cycle rules out a model only by the latter.
+   * Reports a cycle and returns its type, which follows from the explanation of its edges. Observed
+   * write-read dependencies are preferred to inferred write-write ones, unless only the inferred
+   * ones rule out an additional model.
    */
   tell({ steps, smallest }: FoundCycle, looked: CycleType): CycleType {
     let cycle = this.#explain(steps, true);
@@ -313,7 +322,7 @@ function meaningOf(type: CycleType): string {
   return MEANINGS[name as DataCycle] + (order === undefined ? "" : COUNTED[order]);
 }
 
-/** The class of a cycle. Its edges decide, not what was looked for. */
+/** Classifies a cycle by its edge types, regardless of the class that was searched for. */
 function typeOf(cycle: readonly Dependency[]): CycleType {
   const types = cycle.map(({ type }) => type);
   const rws = types.filter((type) => type === "rw").length;

@@ -1,4 +1,4 @@
-// Events and operations given as objects, into a record.
+// Builds a `TransactionRecord` from events or operations that are given as objects.
 
 import { isPosition, numberPositions } from "../history/numbers.ts";
 import {
@@ -20,20 +20,20 @@ import {
 import type { TransactionInput, TransactionModel } from "./types.ts";
 
 const EVENT_TYPES: ReadonlySet<unknown> = new Set(["invoke", "ok", "fail", "info"]);
-/** Jepsen's name for the process that breaks things. */
+/** Jepsen's name for the fault-injection process, whose events are ignored. */
 const NEMESIS = "nemesis";
 
-/** What Jepsen's test of long forks calls its transactions. */
+/** Function names that Jepsen's long-fork workload uses for transactions. */
 const NAMED: ReadonlySet<string> = new Set(["read", "write"]);
 
 function isSteps(value: Json): boolean {
   return Array.isArray(value) && value.length > 0 && value.every(Array.isArray);
 }
 
-/** An event with everything it may carry. */
+/** An event with Jepsen's optional `index` field. */
 type AnyEvent = HistoryEvent & { readonly index?: number };
 
-/** Takes a history item by item. */
+/** Builds a record incrementally from events or operations. */
 export class RecordBuilder {
   readonly record: TransactionRecord;
   readonly #operations: Operation[] = [];
@@ -44,7 +44,11 @@ export class RecordBuilder {
     this.record = new TransactionRecord(model);
   }
 
-  /** @throws HistoryError */
+  /**
+   * Adds an event or operation.
+   *
+   * @throws HistoryError if the item is malformed.
+   */
   push(item: TransactionInput): void {
     if ("call" in item) {
       for (const name of ["call", "return"] as const) {
@@ -63,7 +67,11 @@ export class RecordBuilder {
     }
   }
 
-  /** @throws HistoryError */
+  /**
+   * Completes and returns the record.
+   *
+   * @throws HistoryError if the history is malformed.
+   */
   finish(): TransactionRecord {
     if (this.#operations.length > 0 && this.#hasEvents) {
       throw new HistoryError("a history holds either events or whole operations, not both");
@@ -132,9 +140,9 @@ export class RecordBuilder {
 }
 
 /**
- * The record of a history.
+ * Builds the record for a history.
  *
- * @throws HistoryError
+ * @throws HistoryError if the history is malformed.
  */
 export function recordOf(
   history: Iterable<TransactionInput>,
@@ -145,7 +153,10 @@ export function recordOf(
   return builder.finish();
 }
 
-/** Operations as events in the order of the record; at equal places calls come first, which makes them concurrent. */
+/**
+ * Converts operations to sorted events. At equal positions calls come first, which makes them
+ * concurrent.
+ */
 function eventsOf(operations: readonly Operation[]): AnyEvent[] {
   const events: { readonly at: number; readonly rank: 0 | 1; readonly event: AnyEvent }[] = [];
   for (const operation of operations) {

@@ -1,4 +1,4 @@
-// Collects anomalies: all are counted, the first few of each type are told in full.
+// Collects anomalies. Counts all of them and retains a limited number of examples per type.
 
 import { ANOMALY_TYPES, type AnomalyType } from "./consistency.ts";
 import type { Anomaly, Remark } from "./types.ts";
@@ -8,14 +8,17 @@ export class Findings {
   readonly #counts = new Map<AnomalyType, number>();
   readonly #examples = new Map<AnomalyType, Anomaly[]>();
   readonly remarks: Remark[] = [];
-  /** Types that may be there: the search for them was cut short. */
+  /** Types that may be present because their search reached a limit. */
   readonly undecided: Set<AnomalyType> = new Set();
 
   constructor(examplesMax: number) {
     this.#examplesMax = examplesMax;
   }
 
-  /** @param tell is called for the first few only */
+  /**
+   * Counts an anomaly. Calls `tell` to build an example only while the type has fewer than the
+   * maximum.
+   */
   add(type: AnomalyType, tell: () => Omit<Anomaly, "type">, count = 1): void {
     this.#counts.set(type, (this.#counts.get(type) ?? 0) + count);
     let examples = this.#examples.get(type);
@@ -23,7 +26,7 @@ export class Findings {
     if (examples.length < this.#examplesMax) examples.push({ type, ...tell() });
   }
 
-  /** Worst first. */
+  /** Types that were found, most severe first. */
   get types(): AnomalyType[] {
     return ANOMALY_TYPES.filter((type) => this.#counts.has(type));
   }
@@ -32,7 +35,7 @@ export class Findings {
     return Object.fromEntries(this.types.map((type) => [type, this.#counts.get(type)!]));
   }
 
-  /** Worst first. */
+  /** Retained examples, most severe first. */
   get examples(): Anomaly[] {
     return this.types.flatMap((type) => this.#examples.get(type)!);
   }

@@ -1,8 +1,9 @@
-// A directed graph of transactions with typed edges, and its strongly connected components.
+// Dependency graph of transactions with typed edges, and its strongly connected components.
 //
-// "Each of these before each of those" would take edges by the product. Such a set of edges goes through a hub instead:
-// an edge of its type leads into the hub, `VIA` edges lead on and count for nothing. A transaction may get back to
-// itself over a hub; that is no cycle.
+// Connecting every transaction of one set to every transaction of another would need a quadratic
+// number of edges. Such edges go through an auxiliary node, called a hub, instead. The edge into
+// the hub carries the type, and the `VIA` edges out of it do not count as steps. A path from a
+// transaction to itself through hubs alone is not a cycle.
 
 import { Column } from "./columns.ts";
 
@@ -11,12 +12,15 @@ export const WR = 2;
 export const RW = 4;
 export const PROCESS = 8;
 export const REALTIME = 16;
-/** Out of a hub. */
+/** Type of an edge that leaves a hub. */
 export const VIA = 32;
 
 export const DATA = WW | WR | RW;
 
-/** Nodes below `transactionCount` are transactions, the others hubs. Edges of `node` are `first[node]` to `first[node + 1]`. */
+/**
+ * Graph in compressed sparse row form. Nodes below `transactionCount` are transactions, and the
+ * rest are hubs. The edges of `node` are in [first[node], first[node + 1]).
+ */
 export interface Graph {
   readonly transactionCount: number;
   readonly nodeCount: number;
@@ -31,7 +35,7 @@ export class GraphBuilder {
   readonly #from = new Column();
   readonly #to = new Column();
   #type = new Uint8Array(64);
-  /** Edges that end at a transaction. */
+  /** Number of edges whose target is a transaction. */
   #dependencies = 0;
 
   constructor(transactionCount: number, nodeCount: number = transactionCount) {
@@ -39,7 +43,7 @@ export class GraphBuilder {
     this.#nodeCount = nodeCount;
   }
 
-  /** No transaction depends on another one. */
+  /** Whether no transaction depends on another. */
   get isEmpty(): boolean {
     return this.#dependencies === 0;
   }
@@ -61,7 +65,10 @@ export class GraphBuilder {
     if (to < this.#transactionCount) this.#dependencies++;
   }
 
-  /** An edge from each of `from` to each of `to`, except from a transaction to itself. */
+  /**
+   * Connects each of `from` to each of `to`, using a hub if that saves edges. Self-edges do not
+   * count.
+   */
   addAll(from: readonly number[], to: readonly number[], type: number): void {
     if (from.length * to.length <= 2 * (from.length + to.length)) {
       for (const a of from) for (const b of to) if (a !== b) this.add(a, b, type);
@@ -72,7 +79,7 @@ export class GraphBuilder {
     for (const b of to) this.add(hub, b, VIA);
   }
 
-  /** The builder is spent then. */
+  /** Builds the graph. The builder must not be used afterwards. */
   build(): Graph {
     const first = new Int32Array(this.#nodeCount + 1);
     const edgeCount = this.#from.length;
@@ -97,21 +104,24 @@ export class GraphBuilder {
   }
 }
 
-/** The strongly connected components that hold two transactions or more. */
+/** Strongly connected components that contain at least two transactions. */
 export interface Components {
-  /** Number of the component of each node; -1: none, or one without a cycle. */
+  /** Component of each node, or -1 if the node is not in such a component. */
   readonly of: Int32Array;
-  /** The transactions of each, ascending. */
+  /** Transactions of each component, in ascending order. */
   readonly members: readonly (readonly number[])[];
-  /** Of two nodes the one that can reach the other has the higher rank; they share it if each can reach the other. */
+  /**
+   * Reverse topological rank. A node outranks every node that it can reach in another component.
+   */
   readonly rank: Int32Array;
 }
 
 /**
- * Tarjan, "Depth-first search and linear graph algorithms" (1972), without recursion.
+ * Finds strongly connected components with an iterative form of Tarjan's algorithm ("Depth-first
+ * search and linear graph algorithms", 1972).
  *
- * @param mask types of edges to look at; `VIA` edges always count
- * @param within nodes outside of its components are left out
+ * @param mask Edge types to follow. `VIA` edges are always followed.
+ * @param within If given, restricts the search to these components.
  */
 export function componentsOf(graph: Graph, mask: number, within?: Components): Components {
   const { nodeCount, transactionCount, first, target, type } = graph;
@@ -128,9 +138,10 @@ export function componentsOf(graph: Graph, mask: number, within?: Components): C
   let count = 0;
   const rank = new Int32Array(nodeCount);
   let ranks = 0;
-  // Of a node that is done, `low` is out of reach.
+  // `low` value of a finished node, high enough never to lower another node's.
   const DONE = 0x7fffffff;
-  // Dependencies mostly lead to later transactions: from the last one on paths are short, and ranks follow time.
+  // Most edges lead to later transactions. Starting from the last one keeps the DFS shallow and
+  // makes ranks follow time.
   for (let i = 1; i <= nodeCount; i++) {
     const root = i <= transactionCount ? transactionCount - i : i - 1;
     if (order[root] !== 0 || within !== undefined && within.of[root]! < 0) continue;
@@ -191,8 +202,8 @@ export function componentsOf(graph: Graph, mask: number, within?: Components): C
 }
 
 /**
- * The components of the graph in which no two `RW` edges follow each other. There a node is two: `2 * node` is where it
- * was reached by anything else, `2 * node + 1` where by an `RW` edge.
+ * Finds the components for paths without adjacent `RW` edges. Each node is split in two:
+ * `2 * node + 1` if it was reached by an `RW` edge, and `2 * node` otherwise.
  */
 export function apartComponentsOf(graph: Graph, mask: number, within: Components): Components {
   const { transactionCount, nodeCount, first, target, type } = graph;

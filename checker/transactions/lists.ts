@@ -1,7 +1,8 @@
-// Transactions over lists that only grow. A read shows the order of all appends before it, so that the order of the
-// versions is known up to the longest list that was read; an append that was never read came later than that.
+// Dependency inference for list-append histories (Kingsbury and Alvaro, "Elle: Inferring Isolation
+// Anomalies from Experimental Observations", 2020).
 //
-// Source: Kingsbury, Alvaro, "Elle: Inferring Isolation Anomalies from Experimental Observations" (2020).
+// Lists only grow, so a read reveals the order of all earlier appends. The longest list that was
+// read defines a key's version order, and appends that are missing from it come after it.
 
 import { HistoryError, type Json } from "../history/types.ts";
 import type { Analysis, Reason } from "./analysis.ts";
@@ -20,24 +21,30 @@ export class ListAnalysis implements Analysis {
   readonly #findings: Findings;
   readonly #writers: Writers;
   /**
-   * By version: the append that made it, or {@linkcode NONE} for empty lists and for elements that were never appended.
+   * Append that created each version, or {@linkcode NONE} for an empty list or an unwritten
+   * element.
    */
   readonly #append: Int32Array;
-  /** By version: elements up to it whose transaction failed, and that were never appended. */
+  /**
+   * Per version, the number of elements from failed transactions, and the number that were never
+   * appended.
+   */
   readonly #aborted: Int32Array;
   readonly #garbage: Int32Array;
-  /** By key: the longest list that was read. */
+  /** Longest version of each key that was read. */
   readonly #longest: Int32Array;
-  /** By version: 1 if it is a beginning of its key's longest list. */
+  /** Flag per version: 1 if it is a prefix of its key's longest list. */
   readonly #isOnLongest: Uint8Array;
-  /** By append: its place in the longest list from 1; 0 if it is not in it. */
+  /**
+   * One-based position of each append in the longest list, or 0 if it is missing from that list.
+   */
   readonly #place: Int32Array;
-  /** By append in the longest list: the next one there that may count, or {@linkcode NONE}. */
+  /** Next possibly committed append in the longest list after each append, or {@linkcode NONE}. */
   readonly #successor: Int32Array;
-  /** By key: the first and the last append of the longest list that may count. */
+  /** First and last possibly committed append in each key's longest list. */
   readonly #earliest: Int32Array;
   readonly #latest: Int32Array;
-  /** By key: appends that may count and are not in the longest list. */
+  /** Possibly committed appends of each key that are missing from its longest list. */
   readonly #unseen = new Map<number, number[]>();
 
   constructor(record: TransactionRecord, findings: Findings) {
@@ -62,7 +69,10 @@ export class ListAnalysis implements Analysis {
     this.#checkTransactions();
   }
 
-  /** The transaction that appended each element, and how many elements of each version should not be there. */
+  /**
+   * Finds each version's append, counts its aborted and unwritten elements, and finds the longest
+   * lists.
+   */
   #followVersions(): void {
     const { versions } = this.#record;
     for (let node = 0; node < versions.length; node++) {
@@ -81,11 +91,11 @@ export class ListAnalysis implements Analysis {
     }
   }
 
-  /** The order of the appends of each key, as its longest list shows it. */
+  /** Derives each key's append order from its longest list. */
   #orderAppends(): void {
     const { versions } = this.#record;
     for (let key = 0; key < this.#longest.length; key++) {
-      // Backwards, so that of an element that is there twice the first place stays.
+      // Walk backwards so that a duplicated element ends up with its first position.
       for (let node = this.#longest[key]!; node >= 0; node = versions.parent.items[node]!) {
         this.#isOnLongest[node] = 1;
         const append = this.#append[node]!;
@@ -111,7 +121,9 @@ export class ListAnalysis implements Analysis {
     }
   }
 
-  /** Lists of one key that are no beginnings of each other. */
+  /**
+   * Reports `incompatible-order`: two reads of a key, neither of which is a prefix of the other.
+   */
   #checkOrders(): void {
     const { versions } = this.#record;
     const told = new Set<number>();
@@ -135,7 +147,10 @@ export class ListAnalysis implements Analysis {
     }
   }
 
-  /** The shortest list that was read among the beginnings of the longest one, of at least that length. */
+  /**
+   * Returns the shortest prefix of the longest list that was read and has at least `length`
+   * elements.
+   */
   #shortestWith(key: number, length: number): number {
     const { versions } = this.#record;
     let shortest = this.#longest[key]!;
@@ -149,7 +164,7 @@ export class ListAnalysis implements Analysis {
     return shortest;
   }
 
-  /** Appends of failed transactions that later ones built on. */
+  /** Reports `dirty-update`: a committed append that follows an append of a failed transaction. */
   #checkUpdates(): void {
     const { outcome, versions } = this.#record;
     for (let key = 0; key < this.#longest.length; key++) {
@@ -187,11 +202,11 @@ export class ListAnalysis implements Analysis {
     }
   }
 
-  /** Everything that shows in a single transaction and its reads. */
+  /** Reports the anomalies that are visible in each transaction's reads, and lost updates. */
   #checkTransactions(): void {
     const { length, outcome, firstStep, stepKind, stepKey, stepValue } = this.#record;
     const repeats = this.#versionsWithRepeats();
-    /** By version: the first transaction that read it and then appended to the key, + 1. */
+    /** Per version, 1 + the first transaction that read it and then appended to the key, or 0. */
     const updater = new Int32Array(this.#record.versions.length);
     const colliding = new Map<number, number[]>();
     const [readKey, wroteKey] = [this.#record.keyCount, this.#record.keyCount].map((count) =>
@@ -241,7 +256,7 @@ export class ListAnalysis implements Analysis {
     for (const [version, transactions] of colliding) this.#tellLostUpdate(version, transactions);
   }
 
-  /** Versions that hold an element twice. */
+  /** Returns the versions that contain a duplicate element. */
   #versionsWithRepeats(): ReadonlySet<number> {
     const { versions } = this.#record;
     const found = new Set<number>();
@@ -251,7 +266,7 @@ export class ListAnalysis implements Analysis {
       const append = this.#append[node]!;
       if (append !== NONE && seen[append] === 1) suspects.add(node);
       else if (append !== NONE) seen[append] = 1;
-      // A value that was never appended is not numbered: look at its list itself.
+      // A value that was never appended has no ID, so its list must be scanned.
       else if (versions.depthOf(node) > 0) suspects.add(node);
       const parent = versions.parent.items[node]!;
       if (found.size > 0 && found.has(parent)) found.add(node);
@@ -270,7 +285,9 @@ export class ListAnalysis implements Analysis {
     return found;
   }
 
-  /** Holds a read against the transaction's own steps before it. Returns whether they disagree. */
+  /**
+   * Reports `internal` and returns true if a read contradicts the transaction's own earlier steps.
+   */
   #checkInternal(t: number, from: number, s: number): boolean {
     const { stepKind, stepKey, stepValue, versions } = this.#record;
     const key = stepKey.items[s]!;
@@ -300,7 +317,10 @@ export class ListAnalysis implements Analysis {
     return false;
   }
 
-  /** Whether an earlier read of the transaction saw the append of step `s`, which was still to come. */
+  /**
+   * Reports `future-read` and returns true if an earlier read in the transaction saw the append in
+   * step `s`.
+   */
   #checkFuture(t: number, from: number, s: number): boolean {
     const { stepKind, stepKey, stepValue, versions } = this.#record;
     const key = stepKey.items[s]!;
@@ -423,7 +443,7 @@ export class ListAnalysis implements Analysis {
       if (next === NONE || !this.#writers.mayCount(append)) continue;
       if (writer[append] !== writer[next]) graph.add(writer[append]!, writer[next]!, WW);
     }
-    /** By key with unseen appends: who read its latest list. */
+    /** Readers of the latest version, for each key that has unobserved appends. */
     const latestReaders = new Map<number, number[]>();
     for (let t = 0; t < length; t++) {
       if (outcome.items[t] === FAIL) continue;
@@ -454,7 +474,7 @@ export class ListAnalysis implements Analysis {
     }
   }
 
-  /** The first append that the longest list shows after what a read saw, or {@linkcode NONE}. */
+  /** Returns the append that follows `version` in the longest list, or {@linkcode NONE}. */
   #overwriterOf(version: number): number {
     if (this.#record.versions.depthOf(version) === 0) {
       return this.#earliest[this.#record.versions.key.items[version]!]!;
@@ -463,7 +483,7 @@ export class ListAnalysis implements Analysis {
     return append === NONE ? NONE : this.#successor[append]!;
   }
 
-  /** Whether nothing in the longest list came after what a read saw. */
+  /** Returns whether no possibly committed append follows `version` in the longest list. */
   #isLatest(version: number): boolean {
     if (this.#overwriterOf(version) !== NONE) return false;
     const append = this.#append[version]!;
@@ -513,7 +533,7 @@ export class ListAnalysis implements Analysis {
     return this.#record.names.valueOf(this.#writers.valueOf(append));
   }
 
-  /** The longest beginning of a version that was made by such an append. */
+  /** Returns the longest prefix of `version` whose last append satisfies `holds`. */
   #lastWhere(version: number, holds: (append: number) => boolean): number {
     let node = version;
     while (!holds(this.#append[node]!)) node = this.#record.versions.parent.items[node]!;

@@ -1,4 +1,5 @@
-// Transactional histories, judged by dependency cycles. This file only re-exports.
+// Public API of the transaction checker, which detects isolation anomalies through dependency
+// cycles.
 
 export { checkTransactions } from "./check.ts";
 export {

@@ -1,4 +1,5 @@
-// One self-contained page that shows a verdict over transactions: no network, no script, fit to be attached to a report.
+// Renders a transaction verdict as a self-contained HTML page with no scripts or external
+// resources.
 
 import { escapeHtml } from "../html/page.ts";
 import { STYLE } from "../html/style.ts";
@@ -13,7 +14,7 @@ tbody tr { cursor: auto; } h2 { font-size: 17px; margin: 28px 0 4px; }
 ul.steps { padding-left: 20px; margin: 6px 0 18px; overflow-wrap: anywhere; }
 `;
 
-/** The page's HTML. */
+/** Returns the HTML report for a verdict. */
 export function renderTransactionsPage(verdict: TransactionVerdict, title = "History"): string {
   const heading = {
     legal: `Keeps to ${verdict.consistency}`,

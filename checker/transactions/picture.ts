@@ -1,5 +1,5 @@
-// A cycle as an SVG: its transactions one below the other, an arrow from each to the next and from the last back to the
-// first, and beside them when they ran.
+// Draws a dependency cycle as SVG: a column of transactions, an arrow for each dependency, and a
+// timeline.
 
 import { escapeHtml } from "../html/page.ts";
 import type { Anomaly, Dependency, ToldTransaction } from "./types.ts";
@@ -11,7 +11,7 @@ const BOX_WIDTH = 640;
 const LINE_HEIGHT = 18;
 const PADDING = 10;
 const GAP = 44;
-/** Characters of a monospaced line that fit into a box. */
+/** Number of monospaced characters that fit on one line of a box. */
 const LINE_CHARACTERS = 84;
 const TIME_LEFT = LEFT + BOX_WIDTH + 30;
 const TIME_WIDTH = WIDTH - TIME_LEFT - 10;
@@ -35,7 +35,7 @@ export const PICTURE_STYLE = `
 .cycle .type { font-weight: 700; }
 `;
 
-/** The picture of an anomaly that is a cycle. */
+/** Returns the SVG for a cycle anomaly. */
 export function drawCycle(
   { transactions, cycle }: Anomaly & { cycle: readonly Dependency[] },
 ): string {
@@ -74,7 +74,7 @@ function drawBox(transaction: ToldTransaction, { y, height, lines }: Box, i: num
     lines.map((line, at) => text(escapeHtml(line), at + 1, 'xml:space="preserve"')).join("");
 }
 
-/** An arrow from a box to the one below it. */
+/** Draws an arrow from a box to the box below it. */
 function drawNext(dependency: Dependency, from: Box, to: Box): string {
   const x = LEFT + 40;
   const top = from.y + from.height;
@@ -83,7 +83,7 @@ function drawNext(dependency: Dependency, from: Box, to: Box): string {
     `${labelOf(dependency, x + 14, top + GAP / 2 + 5)}</g>`;
 }
 
-/** An arrow from the last box around the left side to the first one. */
+/** Draws the closing arrow from the last box around the left side to the first. */
 function drawBack(dependency: Dependency, from: Box, to: Box): string {
   const bottom = from.y + from.height;
   const y = to.y + 18;
@@ -97,7 +97,7 @@ function labelOf({ type, text }: Dependency, x: number, y: number): string {
   return `<text x="${x}" y="${y}"><tspan class="type">${type}</tspan> ${escapeHtml(text)}</text>`;
 }
 
-/** When each ran, on a common axis; distances say nothing, the order does. */
+/** Draws each transaction's interval on a shared axis. The axis shows order only, not duration. */
 function drawTimes(transactions: readonly ToldTransaction[], boxes: readonly Box[]): string {
   const moments = transactions.flatMap(({ call, end }) => [call, end]).filter((at) => at !== null);
   const order = [...new Set(moments)].sort((a, b) => a - b);
@@ -118,7 +118,7 @@ function drawTimes(transactions: readonly ToldTransaction[], boxes: readonly Box
   return `<text class="dim" x="${TIME_LEFT}" y="14">time →</text>${bars.join("")}`;
 }
 
-/** Breaks a line between its words. */
+/** Wraps text at spaces to fit a box. */
 function wrap(text: string): string[] {
   const lines: string[] = [];
   let line = "";

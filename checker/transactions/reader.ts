@@ -1,7 +1,9 @@
-// Reads transactional histories from bytes as they arrive: maps in EDN or JSON, one after the other or in one list.
+// Streaming parser for transactional histories in EDN or JSON, as a sequence of maps or one list of
+// maps.
 //
-// Almost all events look alike, and those go from bytes to integers without an object in between; lists of hundreds of
-// elements are read a million times over. Whatever looks different is given to the general readers, map by map.
+// A history may hold a million reads of lists with hundreds of elements each, so a fast path
+// converts ordinary events directly from bytes to integers without allocating objects. Any other
+// event falls back to the general EDN or JSON parser.
 
 import { EdnReader } from "../history/edn.ts";
 import { parseEventJson } from "../history/ndjson.ts";
@@ -19,7 +21,10 @@ import {
 } from "./record.ts";
 import type { TransactionInput, TransactionModel } from "./types.ts";
 
-/** Answers of the fast path in place of where it got to: more bytes are needed; or it is none of its business. */
+/**
+ * Sentinels that the fast path returns instead of an offset: more input is needed, or the general
+ * parser must handle the event.
+ */
 const INCOMPLETE = -1;
 const UNUSUAL = -2;
 
@@ -40,7 +45,10 @@ const OPEN_CURLY = 123;
 const CLOSE_CURLY = 125;
 const ZERO = 48;
 
-/** 1: blank in both notations (a comma is, in EDN, and in JSON nothing is lost by it). 2: ends a word. */
+/**
+ * Byte classes. 3 is whitespace (including the comma, in both notations), 2 ends a token, and 0 is
+ * other.
+ */
 const CLASS = new Uint8Array(256);
 for (const blank of [9, NEWLINE, 13, SPACE, COMMA]) CLASS[blank] = 3;
 for (
@@ -56,11 +64,14 @@ for (
   ]
 ) CLASS[end] = 2;
 
-/** Fields of the other ways to write an event or an operation. */
+/** Fields of the alternative event and operation formats, which the fast path does not handle. */
 const TELLING: ReadonlySet<string> = new Set(["call", "return", "input", "output"]);
 const EVENT_KINDS: ReadonlySet<string> = new Set(["invoke", "ok", "fail", "info"]);
 
-/** Push bytes in any pieces; `end` returns the record. Both throw a HistoryError that names the line. */
+/**
+ * Accepts bytes in arbitrary chunks through `push`. `end` returns the record. Both methods throw a
+ * `HistoryError` with the line number for malformed input.
+ */
 export class TransactionReader {
   readonly #builder: RecordBuilder;
   readonly #record: TransactionRecord;
@@ -68,12 +79,12 @@ export class TransactionReader {
   readonly #decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
   #bytes: Uint8Array = new Uint8Array();
   #line = 1;
-  /** Undefined until the first map begins. */
+  /** Whether the input is JSON or EDN. Undefined until the first map starts. */
   #isJson: boolean | undefined;
-  /** What closes the list around all maps; 0: there is none; -1: it was closed. */
+  /** Byte that closes the enclosing list, 0 if there is no such list, or -1 once it is closed. */
   #close = 0;
   #isEmpty = true;
-  /** What `#scalar` and `#word` found. */
+  /** Output registers of `#scalar` and `#word`. */
   #number = 0;
   #text = "";
 
@@ -90,7 +101,7 @@ export class TransactionReader {
       this.#bytes.set(rest);
       this.#bytes.set(bytes, rest.length);
     }
-    // The caller may use its bytes again.
+    // Copy the remainder, because the caller may reuse its buffer.
     this.#bytes = this.#bytes.slice(this.#read(false));
   }
 
@@ -106,7 +117,7 @@ export class TransactionReader {
     return this.#builder.finish();
   }
 
-  /** Takes all whole maps. Returns where the first incomplete one begins. */
+  /** Parses all complete maps and returns the offset of the first unconsumed byte. */
   #read(isLast: boolean): number {
     const bytes = this.#bytes;
     let at = 0;
@@ -146,7 +157,7 @@ export class TransactionReader {
     return new TextDecoder().decode(this.#bytes.subarray(at, at + 40)).split("\n")[0]!;
   }
 
-  /** Takes the map at `at`. Returns where it ends, or INCOMPLETE. */
+  /** Parses the map at `at`. Returns its end offset, or `INCOMPLETE`. */
   #map(at: number, isLast: boolean): number {
     if (this.#isJson === undefined) {
       let inside = at + 1;
@@ -177,12 +188,12 @@ export class TransactionReader {
     return end;
   }
 
-  /** Undefined for a form that is commented out. */
+  /** Parses one EDN form. Returns undefined if the form is discarded with `#_`. */
   #edn(text: string): Json | undefined {
     return new EdnReader(text, this.#line).next()?.value;
   }
 
-  /** Where the form at `at` ends, tags and what they belong to included. */
+  /** Returns the end offset of the form at `at`, including any tagged value, or `INCOMPLETE`. */
   #formEnd(at: number): number {
     const bytes = this.#bytes;
     let depth = 0;
@@ -213,14 +224,15 @@ export class TransactionReader {
   }
 
   /**
-   * The fast path: an event whose fields are plain. Returns where it ends, INCOMPLETE or UNUSUAL; in the latter cases
-   * nothing has happened.
+   * Parses an event with simple fields on the fast path. Returns its end offset, or `INCOMPLETE` or
+   * `UNUSUAL` without recording the event.
    */
   #event(start: number): number {
     const bytes = this.#bytes;
     const isJson = this.#isJson!;
     if (bytes[start] !== OPEN_CURLY) {
-      // A record's tag: #jepsen.history.Op{…}; not a set, #{…}, nor what is commented out, #_{…}.
+      // Skip a record tag such as `#jepsen.history.Op{…}`, but not a set `#{…}` or a discard
+      // `#_{…}`.
       if (bytes[start + 1] === UNDERSCORE) return UNUSUAL;
       while (CLASS[bytes[start]!] === 0) start++;
       if (start >= bytes.length) return INCOMPLETE;
@@ -291,7 +303,7 @@ export class TransactionReader {
     return at + 1;
   }
 
-  /** Steps up to and with the closing bracket, which must stand on the same line. */
+  /** Parses the list of steps through its closing bracket, which must be on the same line. */
   #readSteps(at: number): number {
     const bytes = this.#bytes;
     const { model, versions } = this.#record;
@@ -338,8 +350,8 @@ export class TransactionReader {
   }
 
   /**
-   * The elements up to and with the closing bracket, each of which leads from one version to the next; the last one is
-   * left in `#number`. Most bytes of a history are read here.
+   * Parses list elements through the closing bracket, descending the version tree, and stores the
+   * final version in `#number`. This is the hot loop for most histories.
    */
   #readList(at: number, version: number): number {
     const bytes = this.#bytes;
@@ -372,7 +384,7 @@ export class TransactionReader {
     return at + 1;
   }
 
-  /** A small integer, null, or a word; its number among the record's values is left in `#number`. */
+  /** Parses a small integer, null or word, and stores its value ID in `#number`. */
   #scalar(at: number): number {
     const bytes = this.#bytes;
     let c = bytes[at]!;
@@ -401,7 +413,7 @@ export class TransactionReader {
     return at;
   }
 
-  /** A plain keyword or string, left in `#text`. */
+  /** Parses a keyword or an unescaped ASCII string into `#text`. */
   #word(at: number): number {
     const bytes = this.#bytes;
     const isString = bytes[at] === QUOTE;
@@ -420,7 +432,7 @@ export class TransactionReader {
   }
 }
 
-/** Words that every event holds, found without making a string. */
+/** Frequent words, which are matched without allocating a string. */
 const COMMON = [
   "type",
   "process",

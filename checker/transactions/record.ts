@@ -1,5 +1,6 @@
-// A transactional history in columns: what each transaction did, as integers. Events go in, in the order of the record;
-// calls and ends are paired here. Judges nothing but the form.
+// Columnar storage for a transactional history. It receives events in recorded order, pairs
+// invocations with completions, and stores every step as integers. It validates only the structure
+// of the history.
 
 import { HistoryError, type Json, type ProcessId } from "../history/types.ts";
 import { Column } from "./columns.ts";
@@ -14,21 +15,27 @@ const OUTCOMES = ["ok", "info", "fail"] as const;
 export const READ = 0;
 export const WRITE = 1;
 
-/** Stand-ins for values: that of a key before its first write, and that of an unknown one. */
+/**
+ * Sentinel value IDs: `NIL` for a key that has not been written, and `UNSEEN` for an unknown read
+ * result.
+ */
 export const NIL = -0x80000000;
 export const UNSEEN = -0x7fffffff;
 
-/** Positions of calls and ends that are not in the record. */
+/** Sentinel positions for a missing invocation and a missing completion. */
 export const BEFORE_ALL = -1;
 export const NEVER = 0x7fffffff;
 
-/** Integers from 0 up to this stand for themselves. */
+/** Non-negative integers below this bound are their own value IDs. */
 export const INLINE_MAX: number = 2 ** 30;
 
-/** Numbers JSON values: small integers stand for themselves, all others are ~0, ~1, ~2, … */
+/**
+ * Interns JSON values as integer IDs. Small integers map to themselves, and other values to ~0, ~1,
+ * ~2, …
+ */
 export class ValueNames {
   readonly #texts = new Map<string, number>();
-  /** Everything else, by its JSON. */
+  /** IDs of non-string values, keyed by their JSON. */
   readonly #others = new Map<string, number>();
   readonly #values: Json[] = [];
 
@@ -58,7 +65,7 @@ export class ValueNames {
   }
 }
 
-/** Steps as triples: {@linkcode READ} or {@linkcode WRITE}, key, value. */
+/** Steps packed as triples of kind ({@linkcode READ} or {@linkcode WRITE}), key and value. */
 export type PackedSteps = Column;
 
 interface OpenCall {
@@ -69,29 +76,29 @@ interface OpenCall {
 }
 
 const NO_STEPS: readonly number[] = [];
-/** Of each side, where a complaint shows steps. */
+/** Maximum number of steps per list in an error message. */
 const STEPS_SHOWN_MAX = 8;
 
 export type EventKind = "invoke" | "ok" | "fail" | "info";
 
 /**
- * *Invariant:* transactions stand in the order of their ends, those without one last. The steps of transaction `t` are
- * those from `firstStep[t]` up to `firstStep[t + 1]`.
+ * A transactional history in columns. Invariant: transactions are ordered by completion, and those
+ * without one come last. The steps of transaction `t` are in [firstStep[t], firstStep[t + 1]).
  */
 export class TransactionRecord {
   readonly model: TransactionModel;
   readonly names: ValueNames = new ValueNames();
-  /** `list-append`: the value of a read is a node of this tree. */
+  /** Versions of the lists. For `list-append`, the value of a read is a node of this tree. */
   readonly versions: VersionTree = new VersionTree();
 
   readonly process: Column = new Column();
   readonly outcome: Column = new Column();
-  /** Position of the call, or {@linkcode BEFORE_ALL}. */
+  /** Position of the invocation, or {@linkcode BEFORE_ALL}. */
   readonly call: Column = new Column();
-  /** Position of the end if that was an `ok`, or {@linkcode NEVER}. */
+  /** Position of an `ok` completion, otherwise {@linkcode NEVER}. */
   readonly end: Column = new Column();
   readonly index: Column = new Column();
-  /** 0: the events had no lines. */
+  /** Line in the history file, or 0 if unknown. */
   readonly line: Column = new Column();
   readonly firstStep: Column = new Column();
 
@@ -101,7 +108,7 @@ export class TransactionRecord {
 
   readonly #keyNumbers = new Map<number, number>();
   readonly #keyNames = new Column();
-  /** Calls without an end yet. More than one of a process: several. */
+  /** Open invocations by process. The value is an array if a process has several. */
   readonly #open = new Map<number, OpenCall | OpenCall[]>();
   #position = 0;
 
@@ -114,7 +121,7 @@ export class TransactionRecord {
     return this.process.length;
   }
 
-  /** Events so far; their positions are 0 to this, exclusive. */
+  /** Number of events so far. Their positions are in [0, eventCount). */
   get eventCount(): number {
     return this.#position;
   }
@@ -139,11 +146,11 @@ export class TransactionRecord {
   }
 
   /**
-   * Takes the next event.
+   * Adds the next event.
    *
-   * @param process a number of {@linkcode names}
-   * @param index the event's own, or -1
-   * @param steps undefined where the event had no value
+   * @param process Value ID of the process in {@linkcode names}.
+   * @param index The event's `index` field, or -1.
+   * @param steps The event's steps, or undefined if it has no value.
    */
   push(
     type: EventKind,
@@ -171,11 +178,11 @@ export class TransactionRecord {
     const outcome = type === "ok" ? OK : type === "info" ? INFO : FAIL;
     this.#add(process, outcome, call?.position ?? BEFORE_ALL, position, told, line);
     if (steps !== undefined) this.#addSteps(steps.items, steps.length, outcome);
-    // What an end does not tell was not seen, even of an `ok`.
+    // A completion without a value reveals no read results, even if it is `ok`.
     else this.#addSteps(call?.steps ?? NO_STEPS, call?.steps.length ?? 0, INFO);
   }
 
-  /** Calls still open have an unknown outcome. */
+  /** Adds the invocations that are still open as transactions of unknown outcome. */
   finish(): void {
     for (const [process, open] of this.#open) {
       for (const call of Array.isArray(open) ? open : [open]) {
@@ -186,7 +193,7 @@ export class TransactionRecord {
     this.#open.clear();
   }
 
-  /** What a report shows of transaction `t`. */
+  /** Returns transaction `t` in the form used by reports. */
   tell(t: number): ToldTransaction {
     const steps: Step[] = [];
     for (let s = this.firstStep.items[t]!; s < this.firstStep.items[t + 1]!; s++) {
@@ -207,7 +214,7 @@ export class TransactionRecord {
     };
   }
 
-  /** Step `s` as it was recorded. */
+  /** Decodes step `s`. */
   step(s: number): Step {
     const key = this.keyOf(this.stepKey.items[s]!);
     const value = this.stepValue.items[s]!;
@@ -218,12 +225,16 @@ export class TransactionRecord {
     return ["r", key, this.model === "list-append" ? this.list(value) : this.names.valueOf(value)];
   }
 
-  /** The elements of a version of a list. */
+  /** Decodes the elements of a list version. */
   list(version: number): Json[] {
     return [...this.versions.elements(version)].map((value) => this.names.valueOf(value));
   }
 
-  /** @throws HistoryError where the end tells other steps than were called: it would be judged for what it is not. */
+  /**
+   * Removes and returns the open invocation that matches a completion.
+   *
+   * @throws HistoryError if the completion's steps differ from those of every open invocation.
+   */
   #takeCall(
     process: number,
     steps: PackedSteps | undefined,
@@ -232,7 +243,7 @@ export class TransactionRecord {
     const open = this.#open.get(process);
     if (open === undefined) return undefined;
     const calls = Array.isArray(open) ? open : [open];
-    // Of several open calls the end belongs to the oldest one that did the same to the same keys.
+    // If several invocations are open, choose the oldest one with matching steps.
     const same = steps === undefined ? 0 : calls.findIndex((call) => fits(call.steps, steps));
     const call = calls[same];
     if (call === undefined) {
@@ -249,7 +260,7 @@ export class TransactionRecord {
     return call;
   }
 
-  /** Steps without what reads returned. */
+  /** Formats steps for an error message, omitting read results. */
   #show(steps: ArrayLike<number>, length: number): string {
     const [read, write] = this.model === "list-append" ? ["r", "append"] : ["r", "w"];
     const shown: Json[] = [];
@@ -287,7 +298,7 @@ export class TransactionRecord {
       const kind = steps[i]!;
       let value = steps[i + 2]!;
       if (kind === READ) {
-        // Null in a call, and in an end of unknown outcome, stands for "to be read".
+        // In an invocation or an `info` completion, null is a placeholder and not a result.
         const isEmpty = value === NIL || isList && versions.depthOf(value) === 0;
         if (outcome === FAIL || outcome === INFO && isEmpty) value = UNSEEN;
         else if (isList) versions.markRead(value);
@@ -301,14 +312,17 @@ export class TransactionRecord {
   }
 }
 
-/** A short plain list takes much less time to make than a typed one. */
+/** Copies steps to a plain array, which is much faster to allocate than a short typed array. */
 function listOf(steps: PackedSteps): number[] {
   const list: number[] = [];
   for (let i = 0; i < steps.length; i++) list.push(steps.items[i]!);
   return list;
 }
 
-/** Whether an end tells the steps of this call, whatever its reads returned. A call may have told none. */
+/**
+ * Returns whether a completion has the invocation's steps, ignoring read results. An invocation
+ * without a value matches any completion.
+ */
 function fits(call: readonly number[], end: PackedSteps): boolean {
   if (call === NO_STEPS) return true;
   if (call.length !== end.length) return false;
@@ -325,13 +339,13 @@ const FUNCTIONS: Readonly<Record<TransactionModel, Readonly<Record<string, numbe
   "rw-register": { r: READ, read: READ, w: WRITE, write: WRITE },
 };
 
-/** What a step of that name does, or undefined if the model does not know it. */
+/** Returns the kind of the step named `f`, or undefined if the model does not support it. */
 export function stepKindOf(model: TransactionModel, f: string): number | undefined {
   const functions = FUNCTIONS[model];
   return Object.hasOwn(functions, f) ? functions[f] : undefined;
 }
 
-/** The complaint about a step that the model does not know. */
+/** Returns the error for a step that the model does not support. */
 export function unknownStep(model: TransactionModel, f: string, line?: number): HistoryError {
   const known = model === "list-append" ? '"append" and "r"' : '"w" and "r"';
   return new HistoryError(`${model} knows steps ${known}: got ${JSON.stringify(f)}`, line);

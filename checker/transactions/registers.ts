@@ -1,5 +1,6 @@
-// Transactions over registers. A read shows who wrote its value; which value replaced which follows only from what the
-// versions are taken to obey (version_orders.ts).
+// Dependency inference for read-write register histories, following Elle. Values are unique, so a
+// read identifies its writer. The order of versions can only be inferred from the assumptions in
+// `version_orders.ts`.
 
 import type { Json } from "../history/types.ts";
 import type { Analysis, Reason } from "./analysis.ts";
@@ -32,12 +33,15 @@ export class RegisterAnalysis implements Analysis {
   readonly #record: TransactionRecord;
   readonly #findings: Findings;
   readonly #writers: Writers;
-  /** What a transaction found in a key and what it left there, if it did; those of `t` begin at `#first[t]`. */
+  /**
+   * One entry per transaction and key, with the version that it first read (`#found`) and last
+   * wrote (`#left`), or `NONE`. The entries of transaction `t` start at `#first[t]`.
+   */
   readonly #first = new Column();
   readonly #key = new Column();
   readonly #found = new Column();
   readonly #left = new Column();
-  /** Numbers the (key, value) pairs that transactions found or left. */
+  /** Version IDs of the (key, value) pairs that transactions read or wrote. */
   readonly #versions = new PairTable();
   readonly #order: VersionOrderOf;
 
@@ -89,7 +93,7 @@ export class RegisterAnalysis implements Analysis {
     }
   }
 
-  /** The transaction that left this version, or {@linkcode NONE} if none is known to have. */
+  /** Returns the transaction that installed this version, or {@linkcode NONE} if it is unknown. */
   #writerOf(version: number): number {
     const value = this.#versions.second.items[version]!;
     if (value === NIL) return NONE;
@@ -171,7 +175,10 @@ export class RegisterAnalysis implements Analysis {
     }
   }
 
-  /** Transactions that read the same version of a key and then each wrote it. */
+  /**
+   * Reports `lost-update`: transactions that read the same version of a key and then each wrote the
+   * key.
+   */
   #checkUpdates(): void {
     const first = new Int32Array(this.#versions.size);
     const colliding = new Map<number, number[]>();
@@ -212,7 +219,7 @@ export class RegisterAnalysis implements Analysis {
       sources.push({ name: "sequential-keys", pairs: this.#seenInTurn() });
     }
     if (orders.includes("linearizable-keys")) {
-      // Of one key, a transaction that reads and writes it is a single operation.
+      // For a linearizable key, a transaction's read and write form one atomic operation.
       sources.push({
         name: "linearizable-keys",
         pairs: this.#readThenWritten(),
@@ -222,7 +229,7 @@ export class RegisterAnalysis implements Analysis {
     return sources;
   }
 
-  /** Null comes before everything else. */
+  /** Orders null before every other version of each key. */
   #initialPairs(): VersionPairs {
     const pairs = new VersionPairs();
     for (let version = 0; version < this.#versions.size; version++) {
@@ -313,7 +320,7 @@ export class RegisterAnalysis implements Analysis {
     }
   }
 
-  /** What transactions that happened did with these versions of one key. */
+  /** Returns the accesses of committed transactions to these versions of one key. */
   #touchesOf(versions: ReadonlySet<number>): Touch[] {
     const { length, outcome, process, call, end } = this.#record;
     const touches: Touch[] = [];
@@ -335,7 +342,10 @@ export class RegisterAnalysis implements Analysis {
     return touches;
   }
 
-  /** Values that were read but never written. One of them may have been there before the record begins. */
+  /**
+   * Reports `garbage-read` for values that were never written. Unless `startsEmpty` is set, one
+   * such value per key is accepted as its initial value.
+   */
   #checkUnwritten(startsEmpty: boolean): void {
     const readers = new Map<number, { readonly version: number; readonly reader: number }[]>();
     const seen = new Uint8Array(this.#versions.size);
@@ -426,17 +436,21 @@ export class RegisterAnalysis implements Analysis {
   }
 
   /**
-   * By version: a hub that leads to the writers of all versions that came later in time, or {@linkcode NONE}. A version
-   * may still be read when the next one is written: its own writer must not be among them.
+   * Returns, for each version, a hub that reaches the writers of all versions that are later in
+   * real time, or {@linkcode NONE}. A version may be read again after it was written, so its own
+   * writer must be excluded.
    */
   #addLines(graph: GraphBuilder, untimed: ReadonlySet<number>): Int32Array {
     const times = this.#order.times!;
     const hubOf = new Int32Array(this.#versions.size).fill(NONE);
     for (const events of eventsByKey(times, this.#versionKeys(), untimed)) {
-      // Backwards: `line` leads to the writers of all versions called from here on.
+      // Walk backwards. `line` is a hub that reaches the writers of all versions with a later call.
       let line = NONE;
       const called: number[] = [];
-      /** By version that was called: its place in `called` and the line after it. */
+      /**
+       * For each version whose call was seen, its index in `called` and the hub just after that
+       * call.
+       */
       const since = new Map<number, readonly [place: number, line: number]>();
       for (let i = events.length - 1; i >= 0; i--) {
         const event = events[i]!;
@@ -456,7 +470,8 @@ export class RegisterAnalysis implements Analysis {
           hubOf[event] = line;
           continue;
         }
-        // Found again after it had been left. What was called in between was still open then, so that it is little.
+        // The version was read again after it was written, so bypass its own writer. Only
+        // concurrent versions lie in between, so this adds few edges.
         const hub = graph.addHub();
         for (let j = called.length - 1; j > own[0]; j--) {
           const writer = this.#writerOf(called[j]!);
@@ -492,7 +507,7 @@ export class RegisterAnalysis implements Analysis {
     throw new Error(`Cannot explain an edge of type ${type} from transaction ${from} to ${to}`);
   }
 
-  /** What one transaction read of the other's. */
+  /** Returns a write-read dependency from `from` to `to`, if there is one. */
   #wr(from: number, to: number): Reason | undefined {
     for (let i = this.#first.items[to]!; i < this.#first.items[to + 1]!; i++) {
       const found = this.#found.items[i]!;

@@ -1,12 +1,13 @@
-// The order in time: which transaction had ended before which was called. All pairs would be quadratic; instead the
-// ends between two calls share a hub, and each hub leads to the next one.
+// Adds real-time or process order to the dependency graph. An edge for every ordered pair would be
+// quadratic. Instead, the completions between two invocations share a hub, and each hub links to
+// the next.
 
 import type { TimeOrder } from "./consistency.ts";
 import type { Precedes } from "./cycle_search.ts";
 import { type GraphBuilder, PROCESS, REALTIME, VIA } from "./graph.ts";
 import { FAIL, OK, type TransactionRecord } from "./record.ts";
 
-/** A line of hubs: who ends leads into it, who is called comes out of it. */
+/** A chain of hubs. Completions have an edge into the chain, and invocations an edge out of it. */
 class Line {
   readonly #graph: GraphBuilder;
   readonly #type: number;
@@ -35,7 +36,10 @@ class Line {
   }
 }
 
-/** Transactions by the position of their calls and ends: `~t` for a call, `t` for an end; else {@linkcode NOTHING}. */
+/**
+ * Marks an empty position in `timeline`, which holds `~t` for an invocation and `t` for a
+ * completion.
+ */
 const NOTHING = 0x7fffffff;
 
 export function timeline(record: TransactionRecord): Int32Array {
@@ -48,7 +52,9 @@ export function timeline(record: TransactionRecord): Int32Array {
   return events;
 }
 
-/** Adds the edges of an order in time and says how it compares two transactions. */
+/**
+ * Adds the edges for `order` and returns a function that compares two transactions in that order.
+ */
 export function addTime(
   record: TransactionRecord,
   graph: GraphBuilder,
@@ -65,7 +71,7 @@ export function addTime(
     }
     return (from, to) => end.items[from]! < call.items[to]!;
   }
-  // A process' transactions stand in the record in their order, calls known or not.
+  // The record lists each process's transactions in order, even if their invocations are missing.
   const lines = new Map<number, Line>();
   for (let t = 0; t < record.length; t++) {
     if (outcome.items[t] === FAIL) continue;

@@ -1,4 +1,4 @@
-// What a judgement of a transactional history is given and what it answers.
+// Input, option and verdict types of the transaction checker.
 
 import type { Json, Operation, ProcessId } from "../history/types.ts";
 import type { AnomalyType, ConsistencyModel, VersionOrder } from "./consistency.ts";
@@ -6,33 +6,39 @@ import type { AnomalyType, ConsistencyModel, VersionOrder } from "./consistency.
 export const TRANSACTION_MODELS = ["list-append", "rw-register"] as const;
 
 /**
- * What the keys hold.
+ * Data model of a transactional history.
  *
- * - `list-append`: lists. Steps are `["append", key, element]` and `["r", key, [element, …]]`; an element is
- *   appended to a key at most once.
- * - `rw-register`: single values. Steps are `["w", key, value]` and `["r", key, value]`; a value is written to a
- *   key at most once.
+ * - `list-append`: each key holds a list. The steps are `["append", key, element]` and
+ *   `["r", key, [element, …]]`. An element may be appended to a key at most once.
+ * - `rw-register`: each key holds one value. The steps are `["w", key, value]` and
+ *   `["r", key, value]`. A value may be written to a key at most once.
  *
- * A key that was never written reads as null; an empty list is the same.
+ * A key that has never been written reads as null, which is equivalent to an empty list.
  */
 export type TransactionModel = typeof TRANSACTION_MODELS[number];
 
-/** One step of a transaction as Jepsen writes it. */
+/** One step (micro-operation) of a transaction, in Jepsen's notation. */
 export type Step = readonly [f: string, key: Json, value: Json] | readonly [f: string, key: Json];
 
 /**
- * A line of a history: the call of a transaction or its end.
+ * The invocation or completion of a transaction.
  *
- * An `ok` was committed, a `fail` was not, of an `info` it is unknown. A call without an end is like an `info`. An end
- * without a call may have begun at any time.
+ * `ok` means committed, `fail` means aborted, and `info` means unknown. An invocation without a
+ * completion is treated as `info`. A completion without an invocation may have started at any time.
  */
 export interface TransactionEvent {
   readonly type: "invoke" | "ok" | "fail" | "info";
-  /** One process has one transaction at a time. */
+  /** The client process, which runs one transaction at a time. */
   readonly process?: ProcessId | null;
-  /** The steps; those of the call where an end has none. What was read counts in an `ok` only. */
+  /**
+   * The steps. A completion without a value uses those of its invocation. Reads in a `fail` are
+   * ignored, as are empty reads in an `info`.
+   */
   readonly value?: Json;
-  /** Events of other functions than `txn` are passed over, `read` and `write` with a list of steps excepted. */
+  /**
+   * Function name. Only `txn` events are used, plus `read` and `write` events that hold a list of
+   * steps.
+   */
   readonly f?: string | null;
   readonly index?: number;
   readonly line?: number;
@@ -40,71 +46,93 @@ export interface TransactionEvent {
 
 export interface TransactionOptions {
   readonly model: TransactionModel;
-  /** What the system promises. Default: `strict-serializable`. */
+  /** Consistency model to check. Default: `strict-serializable`. */
   readonly consistency?: ConsistencyModel;
-  /** `rw-register` only: beyond those that `consistency` implies. Default: none. */
+  /**
+   * Version orders to assume for `rw-register`, in addition to those that `consistency` implies.
+   */
   readonly versionOrders?: readonly VersionOrder[];
   /**
-   * `rw-register` only: every key is known to start as null, so that a value that was read and never written is a
-   * `garbage-read`. Default: false; a key may then have held one such value before the record begins.
+   * Whether every `rw-register` key is known to start as null, which makes any read of an unwritten
+   * value a `garbage-read`. Default: false, which allows one such value per key as its initial
+   * value.
    */
   readonly startsEmpty?: boolean;
-  /** Searches for cycles end after this long; what is not decided then makes the verdict `unknown`. Default: never. */
+  /**
+   * Time limit for the cycle search. A search that reaches it adds a `search-cut-short` remark.
+   * Default: no limit.
+   */
   readonly timeoutMs?: number;
-  /** Anomalies of one type that are told in full at most; all are counted. Default: 10. */
+  /**
+   * Maximum number of examples reported per anomaly type. All anomalies are counted. Default: 10.
+   */
   readonly examplesMax?: number;
 }
 
-/** A transaction of a verdict. */
+/** A transaction as it appears in a verdict. */
 export interface ToldTransaction {
-  /** Position among the history's transactions, in the order of their ends. */
+  /** Index among the history's transactions, ordered by completion. */
   readonly id: number;
   readonly process: ProcessId | null;
   readonly outcome: "ok" | "fail" | "info";
-  /** The event's own `index`, or its position in the history, of the end (of the call, if it has no end). */
+  /**
+   * The `index` field, or otherwise the position, of the completion (or of the invocation if there
+   * is none).
+   */
   readonly index: number;
   readonly line?: number;
-  /** Positions of its call and its end in the history; null where there is none, or where it is no `ok`. */
+  /**
+   * Positions of the invocation and completion. Null if the event is missing or the completion is
+   * not `ok`.
+   */
   readonly call: number | null;
   readonly end: number | null;
   readonly steps: readonly Step[];
 }
 
-/** Why a transaction comes before the next one of its cycle. */
+/** An edge of a cycle: the reason that transaction `from` precedes transaction `to`. */
 export interface Dependency {
   /**
-   * - `ww`: the next one replaced what it wrote
-   * - `wr`: the next one read what it wrote
-   * - `rw`: the next one replaced what it had read
-   * - `process`: the same process called the next one after it had ended
-   * - `realtime`: the next one was called after it had ended
+   * Type of the dependency.
+   *
+   * - `ww`: `to` overwrote a value that `from` wrote.
+   * - `wr`: `to` read a value that `from` wrote.
+   * - `rw`: `to` overwrote a value that `from` read.
+   * - `process`: the same process invoked `to` after `from` completed.
+   * - `realtime`: `to` was invoked after `from` completed.
    */
   readonly type: "ww" | "wr" | "rw" | "process" | "realtime";
   readonly from: number;
   readonly to: number;
   readonly key?: Json;
-  /** `ww`, `wr`: what `from` wrote; `rw`: the last that `from` had read, null if nothing was there. */
+  /**
+   * For `ww` and `wr`, the value that `from` wrote. For `rw`, the last value that it read, or null
+   * if empty.
+   */
   readonly value?: Json;
-  /** `ww`, `rw`: what `to` wrote. */
+  /** For `ww` and `rw`, the value that `to` wrote. */
   readonly next?: Json;
-  /** In words. */
+  /** Human-readable description. */
   readonly text: string;
 }
 
 export interface Anomaly {
   readonly type: AnomalyType;
-  /** In words, without what `cycle` says. */
+  /** Human-readable description, excluding the details in `cycle`. */
   readonly text: string;
   readonly transactions: readonly ToldTransaction[];
-  /** Of an anomaly that is a cycle: its steps; the last leads back to the first transaction. */
+  /** Edges of a cycle anomaly. The last edge leads back to the first transaction. */
   readonly cycle?: readonly Dependency[];
-  /** Of a cycle: none of its type is smaller here. False if the search was cut short. */
+  /**
+   * Whether the cycle is the shortest of its type in its component. False if the search reached a
+   * limit.
+   */
   readonly smallest?: boolean;
   readonly key?: Json;
   readonly values?: readonly Json[];
 }
 
-/** Something that the reader of a verdict should know and that is no anomaly. */
+/** A note about the verdict that is not an anomaly. */
 export interface Remark {
   readonly type:
     | "empty-transaction-graph"
@@ -116,25 +144,27 @@ export interface Remark {
 
 export interface TransactionVerdict {
   /**
-   * `illegal`: the asked consistency was broken. `unknown`: the history shows too little, or the search for a cycle was
-   * cut short; `remarks` say which.
+   * `illegal` if the history violates the requested model, or `unknown` if the check was
+   * inconclusive, in which case `remarks` gives the reason.
    */
   readonly verdict: "legal" | "illegal" | "unknown";
   readonly model: TransactionModel;
   readonly consistency: ConsistencyModel;
-  /** Types of anomalies that the asked consistency forbids, worst first. */
+  /** Anomaly types found that the requested model forbids, most severe first. */
   readonly anomalyTypes: readonly AnomalyType[];
-  /** Types of anomalies that were found and that it allows. */
+  /** Anomaly types found that the requested model allows. */
   readonly allowedTypes: readonly AnomalyType[];
-  /** Examples of both, worst first. */
+  /** Examples of forbidden and allowed anomalies, most severe first. */
   readonly anomalies: readonly Anomaly[];
-  /** How many of each type were found. */
+  /** Number of anomalies found per type. */
   readonly counts: Readonly<Partial<Record<AnomalyType, number>>>;
-  /** The weakest models that are ruled out… */
+  /** The weakest models that are ruled out. */
   readonly not: readonly ConsistencyModel[];
-  /** …and all stronger ones, which are so too. */
+  /** The stronger models, which are therefore ruled out too. */
   readonly alsoNot: readonly ConsistencyModel[];
-  /** The strongest models that nothing here speaks against, of those that are judged in full. */
+  /**
+   * The strongest models that are not ruled out, among those that the checker can check completely.
+   */
   readonly strongest: readonly ConsistencyModel[];
   readonly remarks: readonly Remark[];
   readonly transactionCount: number;
@@ -143,5 +173,8 @@ export interface TransactionVerdict {
   readonly elapsedMs: number;
 }
 
-/** An event, or a whole operation whose input is `{f: "txn", value: steps}` and whose output are the steps as answered. */
+/**
+ * An event, or a complete operation with input `{f: "txn", value: steps}` and the completed steps
+ * as output.
+ */
 export type TransactionInput = TransactionEvent | Operation;

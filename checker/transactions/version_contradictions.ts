@@ -1,8 +1,11 @@
-// Why versions of one key contradict each other: the transactions that saw or made them in turn, as few as will do.
+// Explains a `cyclic-versions` anomaly by finding a shortest cycle of one key's versions and the
+// transactions that order them.
 
 import type { VersionOrder } from "./consistency.ts";
 
-/** What a transaction found in the key and what it left there; the same where it only did one of these. */
+/**
+ * A transaction's access to the key. `found` and `left` are equal if it only read or only wrote.
+ */
 export interface Touch {
   readonly transaction: number;
   readonly process: number;
@@ -12,23 +15,26 @@ export interface Touch {
   readonly end: number;
 }
 
-/** `before` was there before `after`. */
+/** An edge of the cycle: version `before` precedes version `after`. */
 export interface VersionStep {
   readonly before: number;
   readonly after: number;
-  /** Who saw the first and who saw the second; the same if one transaction replaced one by the other. */
+  /**
+   * Transactions that accessed `before` and `after`. They are equal if one overwrote `before` with
+   * `after`.
+   */
   readonly first: number;
   readonly second: number;
 }
 
-/** The search compares each touch with each. */
+/** Maximum number of accesses, because the search is quadratic in them. */
 const TOUCHES_MAX = 1_000;
 
 /**
- * A shortest circle of versions.
+ * Returns a shortest cycle of versions.
  *
- * @param touches of the versions that contradict each other, in the order of the record
- * @returns undefined where there are too many touches, or none of the orders explains it
+ * @param touches Accesses to the cyclic versions, in recorded order.
+ * @returns Undefined if there are too many accesses or `orders` produce no cycle.
  */
 export function contradictionOf(
   touches: readonly Touch[],

@@ -1,20 +1,20 @@
-// The order of a register's versions. Nothing in a read shows it; it follows from what the system is taken to obey.
-// Each source adds what it knows; where it contradicts the sources before it, the key does without it.
-//
-// Source: Kingsbury, Alvaro, "Elle" (2020), on registers.
+// Infers the version order of registers (Kingsbury and Alvaro, "Elle", 2020). Reads do not reveal
+// it, so it is derived from assumptions about the system, called sources. Sources are merged one at
+// a time. If a source contradicts the earlier ones for a key, the cycle is recorded and that source
+// is ignored for the key.
 
 import { Column } from "./columns.ts";
 import { componentsOf, type Graph, GraphBuilder, WW } from "./graph.ts";
 import type { VersionOrder } from "./consistency.ts";
 
-/** Versions that contradict each other. */
+/** Versions of one key whose inferred order is cyclic. */
 export interface VersionCycle {
   readonly key: number;
   readonly versions: readonly number[];
   readonly sources: readonly string[];
 }
 
-/** Pairs (earlier, later) of versions. */
+/** A list of (earlier, later) version pairs. */
 export class VersionPairs {
   readonly from: Column = new Column();
   readonly to: Column = new Column();
@@ -27,13 +27,13 @@ export class VersionPairs {
 }
 
 /**
- * When each version was there: a version whose transaction ended before another one's was called came first.
- * Positions in the record.
+ * Real-time bounds per version, as positions in the record. Version a precedes version b if
+ * `end[a] < call[b]`.
  */
 export interface VersionTimes {
-  /** The first end of a transaction that left the key so. */
+  /** Earliest completion of a transaction that left the key at this version. */
   readonly end: Int32Array;
-  /** The last call of a transaction that found the key so. */
+  /** Latest invocation of a transaction that found the key at this version. */
   readonly call: Int32Array;
 }
 
@@ -43,12 +43,12 @@ export interface VersionSource {
   readonly times?: VersionTimes;
 }
 
-/** What is known of the order, without contradictions. */
+/** The acyclic version order that results from merging the sources. */
 export class VersionOrderOf {
   readonly cycles: VersionCycle[] = [];
-  /** By version: those known to come later by a pair. */
+  /** Graph of the explicit (earlier, later) pairs. */
   readonly later: Graph;
-  /** Applies to the versions of keys that are not in `untimed`. */
+  /** Real-time bounds, which apply to all keys except those in `untimed`. */
   readonly times: VersionTimes | undefined;
   readonly untimed: Set<number> = new Set();
 
@@ -80,7 +80,10 @@ export class VersionOrderOf {
     this.later = pairs.build();
   }
 
-  /** Whether one version of a key is known to come directly before another, by a pair or by time. */
+  /**
+   * Returns whether an explicit pair or real time orders version `from` before `to`. It is not
+   * transitive.
+   */
   isBefore(key: number, from: number, to: number): boolean {
     for (let edge = this.later.first[from]!; edge < this.later.first[from + 1]!; edge++) {
       if (this.later.target[edge] === to) return true;
@@ -103,7 +106,7 @@ function addPairs(
   }
 }
 
-/** Versions of one key in the order of their ends and calls, on a line of hubs. */
+/** Adds the real-time order of each key's versions as a chain of hubs. */
 function addLines(
   graph: GraphBuilder,
   times: VersionTimes,
@@ -125,7 +128,9 @@ function addLines(
   }
 }
 
-/** Of each key its versions: `version` at its end, `~version` at its call, in the order of the record. */
+/**
+ * Yields each key's events in recorded order: `version` at its `end`, and `~version` at its `call`.
+ */
 export function* eventsByKey(
   times: VersionTimes,
   keyOf: Int32Array,

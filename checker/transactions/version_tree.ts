@@ -1,21 +1,22 @@
-// Every version of every list that was read, as a tree: a child is its parent with one element more. Lists that grow
-// by appends are one path, so that a read costs four bytes however long the list is.
+// Trie of all list versions that were read. A child extends its parent by one element. The versions
+// of an append-only list share one path, so a read takes four bytes regardless of the list's
+// length.
 
 import { Column, PairTable } from "./columns.ts";
 
-/** A node's number is greater than its parent's. */
+/** A trie stored in columns. Invariant: a node's ID is greater than its parent's. */
 export class VersionTree {
   readonly parent: Column = new Column();
-  /** The last element of the version, as the record numbers values. */
+  /** Value ID of each version's last element. */
   readonly value: Column = new Column();
   readonly depth: Column = new Column();
   readonly key: Column = new Column();
-  /** 1: a transaction that may have happened read this version. */
+  /** Flag per version: 1 if a possibly committed transaction read it. */
   readonly read: Column = new Column();
-  /** By key: its empty list. */
+  /** Root node (the empty list) of each key. */
   readonly root: Column = new Column();
   readonly #firstChild = new Column();
-  /** Children other than the first: (parent, value) -> position in `#others`. */
+  /** Maps (parent, value) to an index in `#others`, for all children except the first. */
   readonly #pairs = new PairTable();
   readonly #others = new Column();
 
@@ -28,7 +29,9 @@ export class VersionTree {
     this.root.push(root);
   }
 
-  /** The version that `node` becomes when `value` is appended. */
+  /**
+   * Returns the version that results from appending `value` to `node`, creating it if necessary.
+   */
   append(node: number, value: number): number {
     const first = this.#firstChild.items[node]!;
     if (first !== 0 && this.value.items[first] === value) return first;
@@ -50,7 +53,7 @@ export class VersionTree {
     this.read.items[node] = 1;
   }
 
-  /** First to last. */
+  /** Returns the value IDs of a version's elements in list order. */
   elements(node: number): Int32Array {
     const elements = new Int32Array(this.depthOf(node));
     for (let i = elements.length - 1; i >= 0; i--) {

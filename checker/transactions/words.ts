@@ -1,9 +1,9 @@
-// Transactions in words, for a terminal and for a page.
+// Formats transactions and values for the text and HTML reports.
 
 import type { Json } from "../history/types.ts";
 import type { Step, ToldTransaction } from "./types.ts";
 
-/** Elements of a list that are shown; of a longer one the middle is left out. */
+/** Maximum number of list elements displayed. The middle of a longer list is elided. */
 const ELEMENTS_MAX = 12;
 
 export function describeTransaction(transaction: ToldTransaction): string {
@@ -14,7 +14,10 @@ export function describeSteps({ steps }: ToldTransaction): string {
   return steps.map(describeStep).join(" · ");
 }
 
-/** The process that ran it, where it stands in the record, and how it ended unless well. */
+/**
+ * Formats the transaction's process, its location in the history, and its outcome unless that is
+ * `ok`.
+ */
 export function describePlace({ process, line, index, outcome }: ToldTransaction): string {
   return [
     ...(process === null ? [] : [`process ${process}`]),
@@ -35,7 +38,7 @@ export function describeStep([f, key, value]: Step): string {
   }
 }
 
-/** Names without quotes, long lists without their middle. */
+/** Formats a value, leaving simple strings unquoted and eliding the middle of long lists. */
 export function describeValue(value: Json): string {
   if (typeof value === "string" && /^[\w.-]+$/.test(value)) return value;
   if (!Array.isArray(value)) return JSON.stringify(value);

@@ -1,25 +1,29 @@
-// Which transaction wrote which value to which key. Everything the checker infers rests on a value being written to a
-// key once.
+// Index from each written (key, value) pair to its transaction. All dependency inference assumes
+// that a value is written to a key only once.
 
 import { HistoryError } from "../history/types.ts";
 import { Column, PairTable } from "./columns.ts";
 import { FAIL, type TransactionRecord, WRITE } from "./record.ts";
 
-/** Numbers the written (key, value) pairs 0, 1, 2, … */
+/** Assigns consecutive IDs to the written (key, value) pairs and records their writers. */
 export class Writers {
   readonly #record: TransactionRecord;
   readonly #pairs = new PairTable();
-  /** By pair: the transaction that wrote it. Of a refused one and one that repeated it, the latter. */
+  /** Writer of each pair. A possibly committed writer takes precedence over a failed one. */
   readonly transaction: Column = new Column();
-  /** By pair: 1 if its transaction wrote nothing to the key after it. */
+  /** Flag per pair: 1 if it is its transaction's last write to the key. */
   readonly isFinal: Column = new Column();
-  /** Pairs that two transactions wrote which may both have happened: (pair, one of them). */
+  /**
+   * Pairs that were written twice by possibly committed transactions, each mapped to the earlier
+   * writer.
+   */
   readonly repeated: Map<number, number> = new Map();
 
   constructor(record: TransactionRecord) {
     this.#record = record;
     const { firstStep, stepKind, stepKey, stepValue, outcome } = record;
-    // By key: the last transaction seen to write it, + 1; going backwards, its final write comes first.
+    // Per key, 1 + the last transaction seen writing it. Steps are scanned backwards, so the final
+    // write comes first.
     const writing = new Int32Array(record.keyCount);
     for (let t = 0; t < record.length; t++) {
       for (let s = firstStep.items[t + 1]! - 1; s >= firstStep.items[t]!; s--) {
@@ -46,7 +50,7 @@ export class Writers {
     return this.transaction.length;
   }
 
-  /** The pair's number, or -1 if it was never written. */
+  /** Returns the pair's ID, or -1 if it was never written. */
   find(key: number, value: number): number {
     return this.#pairs.find(key, value);
   }
@@ -59,12 +63,12 @@ export class Writers {
     return this.#pairs.second.items[pair]!;
   }
 
-  /** Whether the pair's transaction may have happened. */
+  /** Returns whether the pair's transaction may have committed. */
   mayCount(pair: number): boolean {
     return this.#record.outcome.items[this.transaction.items[pair]!] !== FAIL;
   }
 
-  /** @throws HistoryError that names both transactions */
+  /** Throws a `HistoryError` that identifies both writers of a repeated pair. */
   refuseRepeated(pair: number): never {
     const record = this.#record;
     const place = (t: number) => {

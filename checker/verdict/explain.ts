@@ -1,5 +1,6 @@
-// From "illegal" to a counterexample a person can follow: the shortest illegal prefix, made small, the
-// operation that can't be placed, the states it met, and a paragraph that says so.
+// Builds a readable counterexample for an illegal partition. It finds the shortest illegal prefix,
+// minimizes it, identifies the operation that cannot be linearized and the states in which it was
+// tried, and describes the result in a paragraph.
 
 import { isKnown, type Operation, type PartitionKey } from "../history/types.ts";
 import type { AnyModel } from "../models/model.ts";
@@ -17,28 +18,31 @@ import {
 } from "./minimize.ts";
 import type { Counterexample } from "./types.ts";
 
-/** States listed in a counterexample at most. */
+/** Maximum number of states listed in a counterexample. */
 const STATES_SHOWN_MAX = 8;
 const RELATIVES_SHOWN_MAX = 3;
-/** Re-verification goes without any shortcut, so it can't be afforded for large parts. */
+/**
+ * Step limit for re-verification. It uses no optimizations, so it is too slow for large
+ * sub-histories.
+ */
 const VERIFY_STEPS_MAX = 100_000;
 const WATCH_STEPS_MIN = 100_000;
 const OWN_STATES_STEPS_MAX = 10_000;
 
 export interface ExplainOptions {
   readonly partition: PartitionKey;
-  /** Where the shortest illegal prefix may end: a return position, or NaN. */
+  /** Estimated return position at which the shortest illegal prefix ends, or NaN. */
   readonly guess: number;
-  /** Make it small, not just short. */
+  /** Whether to minimize the prefix as well. */
   readonly minimize: boolean;
-  /** A part that proves it, and can't be smaller. */
+  /** A minimal illegal sub-history, if a fast path has already found one. */
   readonly proof?: SubHistory | undefined;
-  /** The search that found it, if one did. */
+  /** The search that found the partition illegal, if there was one. */
   readonly search?: Search | undefined;
   readonly budget: Budget;
 }
 
-/** `whole` is one partition's operations, known to be illegal. */
+/** Returns a counterexample for `whole`, which must be the operations of an illegal partition. */
 export function explain(
   model: AnyModel,
   whole: SubHistory,
@@ -78,13 +82,16 @@ function shortened(
   if (!options.minimize) return { ...shortest, minimal: false };
   const small = minimize(model, shortest.subHistory, budget, pool);
   return {
-    // Taking away can make an earlier return the one that can't be passed.
+    // After minimization, an earlier return may be the first that cannot be linearized.
     subHistory: shortestPrefix(model, small.subHistory, NaN, budget, pool).subHistory,
     minimal: shortest.minimal && small.minimal,
   };
 }
 
-/** The search whose states tell why: the model's own if that ends soon, else those of its narrower form. */
+/**
+ * Runs the search that supplies the states for the explanation. Prefers the model's own states, and
+ * falls back to `Model.narrowed` if that search takes too long.
+ */
 function searchFor(
   model: AnyModel,
   { operations, ids }: SubHistory,
@@ -93,7 +100,7 @@ function searchFor(
 ): Search | undefined {
   const laidOut = (ownStates: boolean) =>
     new Search(layOut(model, operations, Int32Array.from(ids), { ownStates }), pool);
-  // Without a first search to fall back on, this one has to end.
+  // Ignore the deadline if there is no earlier search to fall back on.
   const isOver = first === undefined ? undefined : budget.expired;
   let search = laidOut(true);
   if (
@@ -110,7 +117,7 @@ function searchFor(
     : search;
 }
 
-/** The prefix at which the first search was stuck, without searching again. */
+/** Builds a counterexample from the original search without searching again. */
 function asFound(
   model: AnyModel,
   whole: SubHistory,
@@ -119,7 +126,8 @@ function asFound(
 ): Counterexample {
   const { ids, operations } = search.problem;
   const until = operations[search.blocked]?.return ?? Infinity;
-  // A hopeless operation may have ended paths earlier than its return: then the cut would be too short.
+  // `Model.hopeless` may prune paths before the responsible operation returns, so a prefix could be
+  // too short.
   const subHistory = search.problem.model.hopeless === undefined
     ? prefixOf({ operations, ids: [...ids] }, until)
     : { operations, ids: [...ids] };
@@ -162,7 +170,7 @@ function describe(
   };
 }
 
-/** The model without anything optional: what the re-verification runs on. */
+/** Returns the model without its optimization hints, for re-verification. */
 export function plain(model: AnyModel): AnyModel {
   return {
     name: model.name,
@@ -183,14 +191,16 @@ function byCall({ operations, ids }: SubHistory): SubHistory {
   return { operations: order.map((i) => operations[i]!), ids: order.map((i) => ids[i]!) };
 }
 
-/** The node and the time, where the history has them. */
+/** Formats the operation's node or process, its time if recorded, and its line or position. */
 function where({ process, node, calledMs, line, call }: Operation): string {
   const who = typeof node === "string" ? node : `process ${process}`;
   const when = typeof calledMs === "number" ? ` at ${moment(calledMs)}` : "";
   return `${who}${when}, ${line === undefined ? `called at ${call}` : `line ${line}`}`;
 }
 
-/** Later times count from 1970, not from the start of a run. */
+/**
+ * Times at or above this value are Unix timestamps instead of offsets from the start of the run.
+ */
 const RUN_MS_MAX = 1e11;
 
 function moment(timeMs: number): string {
@@ -200,12 +210,15 @@ function moment(timeMs: number): string {
   return `${clock}.${String(Math.floor(timeMs % 1000)).padStart(3, "0")}`;
 }
 
-/** One line of a history for people. */
+/** Returns a one-line description of an operation and of where it occurs in the history. */
 export function describeOperation(model: AnyModel, operation: Operation): string {
   return `${model.describe(operation)} (${where(operation)})`;
 }
 
-/** Operations about the same as the blocked one that the proof can do without, but a reader will look for. */
+/**
+ * Mentions omitted writes that share a token with the blocked operation, which a reader would look
+ * for.
+ */
 function relatives(
   model: AnyModel,
   whole: SubHistory,

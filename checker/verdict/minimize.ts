@@ -1,15 +1,17 @@
-// Makes an illegal sub-history small without losing the proof. A part of a linearizable history need not be
-// linearizable (take away a write and its reads hang in the air), so a small illegal part proves nothing by
-// itself. Only these are taken away, each of which keeps a linearizable history linearizable:
+// Minimizes a counterexample with delta debugging (Zeller and Hildebrandt, "Simplifying and
+// isolating failure-inducing input", 2002).
 //
-// - what was called after some moment; what returned after it counts as open (prefix closure);
-// - operations that change no state;
-// - all operations about a token, with whatever is tied to it (the model's `tokens`);
-// - what returned before the call of an operation that tells the whole state (the model's `beginning`);
-//   what overlaps it counts as open;
-// - operations of unknown outcome that nothing can depend on (the model's `irrelevant`).
+// An arbitrary subset of a linearizable history can be illegal (for example, a read without its
+// write), so an illegal subset proves nothing. The minimizer therefore makes only removals that
+// preserve linearizability:
 //
-// Source of the procedure: Zeller & Hildebrandt, "Simplifying and isolating failure-inducing input", 2002.
+// - Operations called after some position. Operations that return after it become open (prefix
+//   closure).
+// - Operations that do not change the state.
+// - All operations that are connected through shared tokens (`Model.tokens`).
+// - Operations that returned before the call of an operation that determines the entire state
+//   (`Model.beginning`). Operations that overlap it become open.
+// - Operations of unknown outcome on which nothing can depend (`Model.irrelevant`).
 
 import { isKnown, type Operation } from "../history/types.ts";
 import type { AnyModel } from "../models/model.ts";
@@ -17,14 +19,14 @@ import type { PagePool } from "../search/configurations.ts";
 import { layOut } from "../search/problem.ts";
 import { Search } from "../search/search.ts";
 
-/** What minimizing may cost; `expired` is asked between searches. */
+/** Resource limits shared by all searches of one minimization. */
 export interface Budget {
   stepsLeft: number;
   readonly sizeBytesMax: number;
   readonly expired: () => boolean;
 }
 
-/** Operations with their numbers in the whole history, by call. */
+/** A subset of a history: operations in call order, and their indexes in the full history. */
 export interface SubHistory {
   readonly operations: readonly Operation[];
   readonly ids: readonly number[];
@@ -35,10 +37,13 @@ export interface Minimized {
   readonly minimal: boolean;
 }
 
-/** Operations tried as a new beginning, from the latest on. */
+/** Maximum number of operations tried as a new start of the sub-history, latest first. */
 const BEGINNINGS_TRIED_MAX = 40;
 
-/** One search over a sub-history, spending from the budget. Undefined when that ran out. */
+/**
+ * Searches a sub-history and charges the steps to `budget`. Returns undefined if the budget runs
+ * out.
+ */
 export function searchAll(
   model: AnyModel,
   { operations, ids }: SubHistory,
@@ -67,7 +72,7 @@ export function searchAll(
   }
 }
 
-/** The sub-history as it stood right after position `until`: later calls gone, later returns open. */
+/** Truncates the sub-history after position `until`. Operations that return later become open. */
 export function prefixOf({ operations, ids }: SubHistory, until: number): SubHistory {
   const kept: Operation[] = [];
   const keptIds: number[] = [];
@@ -80,7 +85,10 @@ export function prefixOf({ operations, ids }: SubHistory, until: number): SubHis
   return { operations: kept, ids: keptIds };
 }
 
-/** The shortest illegal prefix, given that the whole is illegal; `guess` is where it may end. */
+/**
+ * Finds the shortest illegal prefix of an illegal sub-history by binary search, trying `guess`
+ * first.
+ */
 export function shortestPrefix(
   model: AnyModel,
   whole: SubHistory,
@@ -95,7 +103,7 @@ export function shortestPrefix(
   let minimal = true;
   const illegalAt = (i: number) => {
     const result = searchAll(model, prefixOf(whole, ends[i]!), budget, pool);
-    // Undecided: this cut can't be used.
+    // An undecided prefix is treated as legal, so the result may not be the shortest.
     if (result === undefined) minimal = false;
     return result !== undefined && !result.legal;
   };
@@ -113,7 +121,7 @@ export function shortestPrefix(
   return { subHistory: prefixOf(whole, ends[high] ?? Infinity), minimal };
 }
 
-/** Takes away what can be, until nothing more can or the budget is spent. */
+/** Removes operations until no more can be removed or the budget runs out. */
 export function minimize(
   model: AnyModel,
   start: SubHistory,
@@ -122,7 +130,7 @@ export function minimize(
 ): Minimized {
   let current = withoutIrrelevant(model, start);
   let minimal = true;
-  // The operation that stands for everything forgotten before it: it must stay.
+  // ID of the operation that replaces the removed past. It must not be removed.
   let beginning = -1;
   const staysIllegal = (candidate: SubHistory) => {
     const result = searchAll(model, candidate, budget, pool);
@@ -144,7 +152,9 @@ export function minimize(
   return { subHistory: current, minimal };
 }
 
-/** Delta debugging over units that are removable each by itself, in growing fineness. */
+/**
+ * Removes independently removable units in chunks of halving size, while the history stays illegal.
+ */
 function removeUnits(
   start: SubHistory,
   units: readonly ReadonlySet<number>[],
@@ -170,12 +180,15 @@ function without({ operations, ids }: SubHistory, gone: ReadonlySet<number>): Su
   return { operations: operations.filter((_, i) => keep[i]), ids: ids.filter((_, i) => keep[i]) };
 }
 
-/** Known observers one by one, and unknown ones, which never matter. */
+/** Returns one removable unit per observer. */
 function observersOf(model: AnyModel, { operations, ids }: SubHistory): ReadonlySet<number>[] {
   return ids.filter((_, i) => model.observes?.(operations[i]!)).map((id) => new Set([id]));
 }
 
-/** Groups of operations tied by shared tokens; none if some operation is about everything. */
+/**
+ * Returns the groups of operations connected by shared tokens, or none if any operation lacks
+ * tokens.
+ */
 function tokenGroups(model: AnyModel, { operations, ids }: SubHistory): ReadonlySet<number>[] {
   if (model.tokens === undefined) return [];
   const parent = new Map<string | number, string | number>();
@@ -207,8 +220,9 @@ function tokenGroups(model: AnyModel, { operations, ids }: SubHistory): Readonly
 }
 
 /**
- * Forgets what came before the latest operation that still leaves an illegal rest. In any order of all, the part from
- * that operation on is one by itself. What overlaps it may be in that part or not: it counts as open.
+ * Removes everything before the latest state-determining operation that leaves the rest illegal.
+ * This is sound because, in any linearization, the suffix from that operation onwards is a
+ * linearization too. Overlapping operations may fall on either side, so they become open.
  */
 function withoutPast(
   model: AnyModel,

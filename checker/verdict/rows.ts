@@ -1,23 +1,26 @@
-// The rows of a counterexample: for each operation what it was, where and when it was called, and what it has to do
-// with the impossible answer.
+// Formats a counterexample as table rows. Each row has an operation, where and when it was called,
+// and its relation to the operation that cannot be linearized.
 
 import { isKnown, type Operation } from "../history/types.ts";
 import type { AnyModel } from "../models/model.ts";
 import { describeOperation } from "./explain.ts";
 import type { Counterexample } from "./types.ts";
 
-/** Characters of a state beside a row at most; the explanation has all of them. */
+/** Maximum length of the states in a row. The explanation lists them in full. */
 const STATES_LENGTH_MAX = 80;
 
 export interface CounterexampleRow {
-  /** `✗`: the impossible answer; `…`: the call was still open at that moment. */
+  /** `✗` marks the impossible operation, and `…` marks a call that was still in flight. */
   readonly mark: "✗" | "…" | " ";
   readonly text: string;
-  /** Why the operation belongs to the proof; empty where no single answer is to blame. */
+  /** Role of the operation in the counterexample. Empty if no single operation is at fault. */
   readonly why: string;
 }
 
-/** `operations` are those that `counterexample` names by their positions. */
+/**
+ * Returns up to `rowsMax` rows. `operations` is the history that the counterexample's indexes refer
+ * to.
+ */
 export function rowsOf(
   model: AnyModel,
   operations: readonly Operation[],

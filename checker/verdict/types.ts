@@ -1,24 +1,25 @@
-// What a check answers, with its proof. Operations are named by their position in the checked history.
+// Result types of the linearizability checker. Operations are identified by their index in the
+// history.
 
 import type { PartitionKey } from "../history/types.ts";
 
 export type VerdictKind = "linearizable" | "illegal" | "unknown";
 
-/** How a partition was decided. */
+/** Algorithm that decided a partition. */
 export type Method =
-  /** Gibbons and Korach's zones (search/zones.ts). */
+  /** Gibbons and Korach's zone check for registers (`search/zones.ts`). */
   | "zones"
-  /** The order in which a queue's elements can have come and left (search/queue.ts). */
+  /** Fast path for queues with distinct values (`search/queue.ts`). */
   | "queue"
-  /** The order in which a growing set's elements were first seen (search/set.ts). */
+  /** Fast path for grow-only sets (`search/set.ts`). */
   | "set"
-  /** A value that nothing can have made, or that was replaced for certain (search/sources.ts). */
+  /** Detection of a stale read or a read of an unwritten value (`search/sources.ts`). */
   | "sources"
-  /** The order of calls or of applied positions, verified (search/witness.ts). */
+  /** Verification of call order or applied order (`search/witness.ts`). */
   | "witness"
-  /** Wing, Gong and Lowe (search/search.ts). */
+  /** The Wing-Gong-Lowe search (`search/search.ts`). */
   | "search"
-  /** Not at all. */
+  /** The partition was not checked. */
   | "none";
 
 export interface PartitionVerdict {
@@ -27,38 +28,41 @@ export interface PartitionVerdict {
   readonly method: Method;
   readonly operationCount: number;
   /**
-   * `linearizable`: the proof, an order that respects the record and fits the model. Operations of unknown
-   * outcome appear in it only if they took effect. Else the longest part of one that was found.
+   * The linearization if the verdict is `linearizable`, otherwise the longest prefix of one that
+   * was found. It includes operations of unknown outcome only if they take effect in it.
    */
   readonly order: Int32Array;
-  /** Transitions the search tried. */
+  /** Number of transitions that the search tried. */
   readonly steps: number;
   readonly configurationCount: number;
-  /** Why it is unknown. */
+  /** Reason for an `unknown` verdict. */
   readonly reason?: string;
 }
 
-/** A part of the history that can't be linearized, and why. */
+/** A sub-history that is not linearizable, with an explanation. */
 export interface Counterexample {
   readonly partition: PartitionKey;
   /**
-   * The sub-history, in order of calls. It is illegal by itself, and nothing that was left out can mend that:
-   * only what keeps a linearizable history linearizable was taken away (see verdict/minimize.ts).
+   * Operations of the sub-history in call order. The omitted operations cannot make it legal,
+   * because only removals that preserve linearizability were made (see `verdict/minimize.ts`).
    */
   readonly operations: readonly number[];
-  /** Members of `operations` whose response came later than the part shown: there they count as open. */
+  /** Members of `operations` whose outcome is treated as unknown within the sub-history. */
   readonly open: readonly number[];
-  /** The operation that can't be placed. */
+  /** The operation that cannot be linearized. */
   readonly blocked: number;
-  /** Nothing more can be taken away. False when a limit ended the attempt. */
+  /** Whether nothing more can be removed. False if minimization was skipped or reached a limit. */
   readonly minimal: boolean;
-  /** The sub-history was found illegal again by a search without any of the shortcuts. */
+  /**
+   * Whether a search without the model's optimization hints confirmed that the sub-history is
+   * illegal.
+   */
   readonly verified: boolean;
-  /** The longest part of the sub-history that has a linearization, in its order. */
+  /** Longest partial linearization of the sub-history. */
   readonly prefix: readonly number[];
-  /** Descriptions of the states in which the blocked operation would have had to take effect. */
+  /** Descriptions of the states in which the blocked operation could have taken effect. */
   readonly states: readonly string[];
-  /** All of it in words, a paragraph. */
+  /** Human-readable explanation in one paragraph. */
   readonly explanation: string;
 }
 
@@ -68,9 +72,9 @@ export interface Verdict {
   readonly operationCount: number;
   readonly unknownOutcomeCount: number;
   readonly partitions: readonly PartitionVerdict[];
-  /** Present iff illegal, unless it was not asked for. */
+  /** Counterexample for an `illegal` verdict, unless `CheckOptions.counterexample` is false. */
   readonly counterexample?: Counterexample;
-  /** Present iff unknown. */
+  /** Reason for an `unknown` verdict. */
   readonly reason?: string;
   readonly steps: number;
   readonly elapsedMs: number;

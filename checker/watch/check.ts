@@ -1,33 +1,40 @@
-// Judges a watch stream against the writes it should tell of: ordered, unique, gap-free, resumable. Linear.
-// A stream is checked against decided writes; a write of unknown outcome may show up or not.
+// Checks a watch stream against the writes that it should report. Events must be in order, without
+// duplicates or gaps, including across resumes. Every acknowledged write must appear, and a write
+// of unknown outcome may appear at most once.
 
 import { equalValues, show } from "../models/values.ts";
 import type { Json } from "../history/types.ts";
 
-/** A place in a watch stream: revision, then number within it. */
+/** Position in a watch stream, ordered by revision and then by sub-index. */
 export interface WatchPosition {
   readonly revision: number;
-  /** Where it is absent, events of one revision count as different ones if they say different things. */
+  /**
+   * Index within the revision. If omitted, events of one revision are distinguished by kind and
+   * key.
+   */
   readonly subIndex?: number;
 }
 
 export interface WatchedEvent extends WatchPosition {
   readonly kind: "put" | "delete" | "expire";
   readonly key: string;
-  /** Of a put; not compared when absent. */
+  /** Value of a put. Not compared if omitted. */
   readonly value?: Json;
 }
 
-/** One connection of a watcher. Several in a row are one watcher that resumed. */
+/** One connection of a watcher. Consecutive sessions represent a watcher that resumed. */
 export interface WatchSession {
-  /** Everything after this position is promised; undefined: whatever comes after the first event seen. */
+  /**
+   * Position after which all events are expected. Default: the end of the previous session, or the
+   * first event if there is no previous session.
+   */
   readonly after?: WatchPosition;
   readonly events: readonly WatchedEvent[];
-  /** Everything up to and including this revision was promised before the session ended (progress). */
+  /** Revision of the last progress notification. All events up to and including it are expected. */
   readonly through?: number;
 }
 
-/** A change that was made. Without a revision its outcome is unknown: it may be seen once, anywhere. */
+/** A write. Without a revision its outcome is unknown, and it may appear once at any position. */
 export interface WatchedWrite {
   readonly kind: "put" | "delete";
   readonly key: string;
@@ -36,35 +43,40 @@ export interface WatchedWrite {
 }
 
 export interface WatchOptions {
-  /** The keys watched. Default: all. */
+  /** Predicate for the watched keys. Default: all keys. */
   readonly includes?: (key: string) => boolean;
-  /** The system may expire keys by itself: such events need no write. Default false. */
+  /** Whether keys can expire, so that `expire` events need no matching write. Default: false. */
   readonly expires?: boolean;
 }
 
 export type WatchFlawKind =
-  /** An event at or before its predecessor's position. */
+  /** An event's position is lower than that of an earlier event. */
   | "out-of-order"
-  /** The same position twice, within a session or across a resume. */
+  /** Two consecutive events have the same position, within a session or across a resume. */
   | "repeated"
-  /** A decided write between two things seen that was not told of. */
+  /** An acknowledged write between two observed positions has no event. */
   | "gap"
-  /** An event without a write. */
+  /** An event has no matching write. */
   | "invented"
-  /** An event at a write's revision that says something else. */
+  /** An event has the revision and key of a write, but a different kind or value. */
   | "different"
-  /** An event about a key that is not watched. */
+  /** An event is for a key that is not watched. */
   | "not-watched";
 
 export interface WatchFlaw {
   readonly kind: WatchFlawKind;
-  /** Session and event it was noticed at; event = number of events when noticed at the end. */
+  /**
+   * Indexes of the session and event. At the end of a session, `event` is the number of its events.
+   */
   readonly session: number;
   readonly event: number;
   readonly message: string;
 }
 
-/** What is wrong with a watcher's sessions; empty: nothing. All of one partition. */
+/**
+ * Returns the violations in a watcher's sessions. All sessions and writes must belong to one
+ * partition.
+ */
 export function checkWatch(
   sessions: readonly WatchSession[],
   writes: readonly WatchedWrite[],
@@ -76,13 +88,19 @@ export function checkWatch(
 class WatchCheck {
   readonly #sessions: readonly WatchSession[];
   readonly #options: WatchOptions;
-  /** Decided writes on watched keys by revision, in order; a transaction's share one. */
+  /**
+   * Acknowledged writes to watched keys, sorted by revision. The writes of a transaction share a
+   * revision.
+   */
   readonly #decided: WatchedWrite[];
   readonly #byRevision = new Map<number, WatchedWrite[]>();
   readonly #unknown: (WatchedWrite | undefined)[];
   readonly #told = new Set<WatchedWrite>();
   readonly #flaws: WatchFlaw[] = [];
-  /** What was told at the last revision by events without a number, in the order of their numbers. */
+  /**
+   * Events without a sub-index seen at the latest revision. Their array index serves as the
+   * sub-index.
+   */
   #unnumbered: { readonly revision: number; readonly told: string[] } = { revision: -1, told: [] };
 
   constructor(
@@ -106,7 +124,7 @@ class WatchCheck {
   run(): WatchFlaw[] {
     let last: WatchPosition | undefined;
     this.#sessions.forEach((session, at) => {
-      // A resume says from where; without a position it goes on after what was seen.
+      // A session without a start position continues where the previous one ended.
       const after = session.after ?? last;
       let previous = after;
       session.events.forEach((told, i) => {
@@ -132,7 +150,10 @@ class WatchCheck {
     return this.#flaws;
   }
 
-  /** A system may give several changes one revision: a new event comes after those that it told before. */
+  /**
+   * Assigns a missing sub-index in order of arrival. A duplicate event gets the index of its first
+   * occurrence.
+   */
   #numbered(event: WatchedEvent): WatchedEvent {
     const { revision, subIndex, kind, key } = event;
     if (subIndex !== undefined) return event;
@@ -160,7 +181,7 @@ class WatchCheck {
     }
   }
 
-  /** Finds the write that the event tells of. */
+  /** Matches the event to the write that caused it, or reports a violation. */
   #cause(event: WatchedEvent, at: number, i: number): void {
     const same = this.#byRevision.get(event.revision) ?? [];
     const cause = same.find((write) => tells(event, write) && !this.#told.has(write));
@@ -180,7 +201,7 @@ class WatchCheck {
     }
     const unknown = this.#unknown.findIndex((write) => write !== undefined && tells(event, write));
     if (unknown >= 0) {
-      // It took effect after all, here: from now on it is as decided as the others.
+      // A write of unknown outcome took effect here, so record its revision.
       const write = { ...this.#unknown[unknown]!, revision: event.revision };
       this.#unknown[unknown] = undefined;
       this.#byRevision.set(event.revision, [...same, write]);
@@ -190,7 +211,7 @@ class WatchCheck {
     this.#flaw("invented", at, i, `${text(event)} has no write that caused it`);
   }
 
-  /** Decided writes between two positions, both exclusive, that were never told. */
+  /** Reports the acknowledged writes strictly between two positions that have no event. */
   #gaps(from: WatchPosition, to: WatchPosition, at: number, i: number): void {
     const missing = to.revision > from.revision ? this.#restOf(from) : [];
     for (let k = this.#firstFrom(from.revision + 1); k < this.#decided.length; k++) {
@@ -210,7 +231,10 @@ class WatchCheck {
     }
   }
 
-  /** What a transaction changed beyond the position; those up to it may have been told to another. */
+  /**
+   * Returns the undelivered writes of the same revision after the position. Writes up to the
+   * position may have been delivered before this watcher started.
+   */
   #restOf({ revision, subIndex }: WatchPosition): WatchedWrite[] {
     if (subIndex === undefined) return [];
     const all = this.#byRevision.get(revision) ?? [];

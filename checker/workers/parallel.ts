@@ -1,5 +1,6 @@
-// Checks with several threads: the easy partitions here, the hard ones dealt out. Each thread gives turns to
-// its share, so that one hard partition never hides an easy refutation.
+// Multi-threaded linearizability check. The calling thread decides the easy partitions and
+// distributes the rest among workers. Each worker searches its partitions round-robin, so a hard
+// partition cannot hide a violation in an easier one.
 
 import { check, type CheckOptions, EASY_ONLY_REASON } from "../check.ts";
 import type { Operation } from "../history/types.ts";
@@ -10,9 +11,9 @@ import { resolveModel } from "./resolve.ts";
 import { spawnWorker } from "./spawn.ts";
 
 export interface ParallelOptions extends CheckOptions {
-  /** Threads besides this one. 1 or less: none, all is done here. */
+  /** Number of worker threads. With 1 or less, the check runs on the calling thread. */
   readonly jobs: number;
-  /** Default: a web worker, or Node's worker_threads. */
+  /** Function that starts a worker. Default: a web worker, or `worker_threads` in Node. */
   readonly spawn?: () => Promise<WorkerHandle> | WorkerHandle;
 }
 
@@ -22,9 +23,9 @@ interface Share {
 }
 
 /**
- * {@linkcode check} over several threads.
+ * Runs {@linkcode check} on several threads.
  *
- * @throws HistoryError as `check` does; Error when a thread fails.
+ * @throws HistoryError in the same cases as `check`, or Error if a worker fails.
  */
 export async function checkParallel(
   recorded: readonly Operation[],
@@ -110,7 +111,7 @@ async function runShares(
   }
 }
 
-/** How many of the partitions set aside share `i` has. */
+/** Returns the number of deferred partitions that are assigned to share `i`. */
 function partsOf(first: Verdict, shares: readonly Share[], i: number): number {
   const aside = first.partitions.filter((part) => part.reason === EASY_ONLY_REASON).length;
   return Math.floor(aside / shares.length) + (i < aside % shares.length ? 1 : 0);

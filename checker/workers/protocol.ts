@@ -1,12 +1,12 @@
-// What a checking thread is told and what it answers. Plain data only: functions don't travel, so a model
-// goes by name, or by the module that exports it.
+// Messages between `checkParallel` and its workers. Functions cannot be sent between threads, so a
+// model is identified by its name or by the module that exports it.
 
 import type { CheckOptions, Progress } from "../check.ts";
 import type { Json, Operation } from "../history/types.ts";
 import type { ModelReference } from "../models/registry.ts";
 import type { Verdict } from "../verdict/types.ts";
 
-/** A model of one's own: `export` of the module at `module` makes it from `init`. */
+/** Reference to a custom model: the function `export` in `module` creates it from `init`. */
 export interface ModuleModelReference {
   readonly module: string;
   readonly export: string;
@@ -26,10 +26,13 @@ export type WorkerResponse =
   | { readonly kind: "verdict"; readonly verdict: Verdict }
   | { readonly kind: "error"; readonly message: string };
 
-/** What the pool needs of a thread; Deno's, a browser's and Node's fit behind it. */
+/** Common interface to a worker thread in Deno, browsers and Node. */
 export interface WorkerHandle {
   send(request: WorkerRequest): void;
-  /** Called for every answer; an answer of kind `error` also when the thread dies. */
+  /**
+   * Registers the listener for all responses. It also receives an `error` response if the thread
+   * crashes.
+   */
   onResponse(listener: (response: WorkerResponse) => void): void;
   terminate(): void;
 }

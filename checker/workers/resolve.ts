@@ -1,10 +1,14 @@
-// A model from its reference, importing its module where it has one.
+// Resolves references to built-in and custom models.
 
 import type { AnyModel, AnyNondeterministicModel } from "../models/model.ts";
 import { modelNamed } from "../models/registry.ts";
 import type { AnyModelReference } from "./protocol.ts";
 
-/** @throws TypeError when there is no such model. */
+/**
+ * Creates the referenced model, importing its module if necessary.
+ *
+ * @throws TypeError if the model does not exist.
+ */
 export async function resolveModel(
   reference: AnyModelReference,
 ): Promise<AnyModel | AnyNondeterministicModel> {

@@ -1,11 +1,13 @@
-// Starts checking threads: web workers in Deno and browsers, worker_threads in Node.
+// Starts worker threads: web workers in Deno and browsers, and `worker_threads` in Node.
 
 import type { WorkerHandle, WorkerRequest, WorkerResponse } from "./protocol.ts";
 
-/** Where the thread's code is. A bundler moves it; then pass where to. */
+/**
+ * Default URL of the worker script. If a bundler moves the script, pass its URL to `spawnWorker`.
+ */
 export const WORKER_URL: URL = new URL("./worker.ts", import.meta.url);
 
-/** One thread, ready for requests. */
+/** Starts a worker thread. */
 export async function spawnWorker(url: URL = WORKER_URL): Promise<WorkerHandle> {
   if (typeof Worker === "function") return webWorker(url);
   return await nodeWorker(url);

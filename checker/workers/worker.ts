@@ -1,4 +1,5 @@
-// A checking thread: takes one request after the other, answers each with a verdict or an error.
+// Entry point of a worker thread. Runs each requested check and responds with a verdict or an
+// error.
 
 import { check } from "../check.ts";
 import type { WorkerRequest, WorkerResponse } from "./protocol.ts";
@@ -9,10 +10,10 @@ interface Port {
   listen(listener: (request: WorkerRequest) => void): void;
 }
 
-/** Between progress messages, in milliseconds. */
+/** Minimum interval between progress messages. */
 const PROGRESS_INTERVAL_MS = 200;
 
-/** A web worker's scope, or Node's parent port. */
+/** Returns the channel to the parent: the web worker scope, or Node's parent port. */
 async function openPort(): Promise<Port> {
   const scope = globalThis as unknown as {
     postMessage?: (message: unknown) => void;

@@ -88,7 +88,7 @@ function contradiction(
     explanation: `${describeOperation(model, earlier)} returned before ` +
       `${
         describeOperation(model, later)
-      } was called, but says that it applied at ${earlier.applied}, ` +
+      } was called, but reports that it applied at ${earlier.applied}, ` +
       `after ${later.applied}.`,
   };
   const { reason: _reason, ...rest } = plain;

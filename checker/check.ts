@@ -122,7 +122,7 @@ interface Part {
 }
 
 /** The `reason` of a partition that was left undecided because of `easyOnly`. */
-export const EASY_ONLY_REASON = "set aside: a first slice of search did not decide it";
+export const EASY_ONLY_REASON = "deferred: the first slice of search did not decide this partition";
 
 const NO_ORDER = new Int32Array(0);
 
@@ -139,7 +139,7 @@ class Checker {
 
   constructor(history: readonly Operation[], model: AnyModel, options: CheckOptions) {
     if (history.length === 0 && options.allowEmpty !== true) {
-      throw new HistoryError("the history is empty: it holds no operation");
+      throw new HistoryError("the history is empty: it contains no operations");
     }
     this.#history = judgeable(history, model);
     this.#model = model;
@@ -241,8 +241,9 @@ class Checker {
     if (outcome === "steps-exhausted") return;
     if (outcome === "memory-exhausted") {
       part.verdict = "unknown";
-      part.reason = `memory: the search holds ${megabytes(search.sizeBytes)} of ` +
-        `${megabytes(this.#memoryBytes())} MB and is not done`;
+      part.reason =
+        `memory: the search stopped at ${megabytes(search.sizeBytes)} MB, with a limit of ` +
+        `${megabytes(this.#memoryBytes())} MB`;
     } else part.verdict = outcome;
     part.order = search.order();
     search.release();
@@ -403,8 +404,8 @@ class Checker {
     const { states, explanation } = counterexample;
     return {
       ...counterexample,
-      states: states.map((state) => `${state}, looking at ${about} alone`),
-      explanation: `Looking at ${about} alone: ${explanation}`,
+      states: states.map((state) => `${state}, considering only ${about}`),
+      explanation: `Considering only ${about}: ${explanation}`,
     };
   }
 
@@ -441,8 +442,8 @@ class Checker {
   #overReason(): string {
     if (this.#options.easyOnly && !this.#isOver()) return EASY_ONLY_REASON;
     return this.#stepsLeft() <= 0
-      ? `steps: ${this.#options.stepsMax} were tried without a decision`
-      : `time: ${this.#options.timeoutMs} ms passed without a decision`;
+      ? `steps: no verdict within the limit of ${this.#options.stepsMax} steps`
+      : `time: no verdict within the limit of ${this.#options.timeoutMs} ms`;
   }
 
   #report(): void {

@@ -61,7 +61,7 @@ async function fileIn(path: string): Promise<string> {
     const found = await Deno.stat(inside).catch(() => undefined);
     if (found !== undefined) return found.isDirectory ? await fileIn(inside) : inside;
   }
-  throw new HistoryError(`the folder holds no history: none of ${NAMES.join(", ")}`);
+  throw new HistoryError(`the folder contains no history: expected one of ${NAMES.join(", ")}`);
 }
 
 async function* chunksOf(path: string): AsyncGenerator<Uint8Array<ArrayBuffer>> {
@@ -114,7 +114,7 @@ async function* unzipped(chunks: Chunks): AsyncGenerator<Uint8Array<ArrayBuffer>
     yield* ReadableStream.from(copies()).pipeThrough(new DecompressionStream("gzip"));
   } catch (error) {
     if (!(error instanceof TypeError)) throw error;
-    throw new HistoryError(`the file is damaged or cut short: ${error.message}`);
+    throw new HistoryError(`the gzip file is corrupt or truncated: ${error.message}`);
   }
 }
 

@@ -67,7 +67,7 @@ async function checkFile(file: string, options: CliOptions): Promise<number> {
     const verdict: Verdict = operations.length > 0 ? judged : {
       ...judged,
       verdict: "unknown",
-      reason: "no operation happened, so that nothing was seen",
+      reason: "no operation took effect, so there is nothing to check",
     };
     console.log(
       options.json ? reportJson(file, history, verdict) : reportText(file, history, model, verdict),
@@ -90,7 +90,7 @@ async function checkFile(file: string, options: CliOptions): Promise<number> {
       return EXIT_USAGE;
     }
     console.error(
-      `${escapeControls(file)}: the checker failed, which says nothing of the history:`,
+      `${escapeControls(file)}: internal error in the checker, so there is no verdict:`,
       error,
     );
     return EXIT_FAILED;

@@ -18,35 +18,36 @@ import {
 
 export const USAGE = `Usage: check HISTORY… --model MODEL [options]
 
-Judges whether each recorded history is linearizable, or its transactions keep to a consistency model.
-HISTORY is a file (gzip and UTF-16, too), a folder that holds one, or - for standard input.
+Checks whether each history is linearizable, or whether its transactions satisfy a consistency model.
+HISTORY is a file (optionally gzip or UTF-16), a folder that contains one, or - for standard input.
 
   --model M           ${MODEL_NAMES.join(", ")};
                       with an initial value: 'cas-register(init=0)';
                       for transactions: ${TRANSACTION_MODELS.join(", ")}
-  --init JSON         the initial value
+  --init JSON         initial value
   --format F          ${FORMATS.join(", ")} (default: detected)
-  --fail MEANING      did-not-happen, or not-equal: a failed cas shows that the state was another
-  --nil MEANING       what a completed read of null says: unknown, which is nothing (default for edn and jepsen-txt),
-                      or absent: the value was null (default for the others)
-  --timeout 60s       give up after this long, per history, once it is read (ms, s, m, h)
-  --memory 2GB        what the search may hold (MB, GB)
-  --jobs N            threads for hard partitions (default: 1)
-  --minimize          go on making the counterexample smaller, whatever it costs
-  --html FILE         write a page that shows the history and the verdict
-  --json              print the verdict as JSON, one line a history
+  --fail MEANING      meaning of a failed operation: did-not-happen, or not-equal (a failed cas
+                      shows that the value differed)
+  --nil MEANING       meaning of a read of null: unknown (matches any value; default for edn and
+                      jepsen-txt), or absent (the value was null; default for other formats)
+  --timeout 60s       time limit per history, excluding parsing (ms, s, m, h)
+  --memory 2GB        memory limit of the search (MB, GB)
+  --jobs N            worker threads for hard partitions (default: 1)
+  --minimize          minimize the counterexample without a step limit
+  --html FILE         write an HTML report of the history and the verdict
+  --json              print the verdict as JSON, one line per history
   --help
 
 For transactions only:
 
   --consistency C     strict-serializable (default), serializable, snapshot-isolation, repeatable-read,
                       read-committed, …
-  --version-order O   what the values of an rw-register are taken to obey beyond what C implies:
+  --version-order O   version orders to assume for rw-register, in addition to those that C implies:
                       ${VERSION_ORDERS.join(", ")};
-                      several with commas
-  --init null         every rw-register starts as null: a value read and never written is an anomaly
+                      separate several with commas
+  --init null         every rw-register starts as null, so reading an unwritten value is an anomaly
 
-Exit code: 0 linearizable or legal, 1 illegal, 2 unknown, 64 usage or bad input, 70 the checker failed.
+Exit code: 0 linearizable or legal, 1 illegal, 2 unknown, 64 usage or bad input, 70 internal error.
 `;
 
 export interface CliOptions {
@@ -121,9 +122,11 @@ export function parseArguments(args: readonly string[]): CliOptions | "help" {
 }
 
 function build(files: readonly string[], named: ReadonlyMap<string, string>): CliOptions {
-  if (files.length === 0) throw new UsageError("name a history to check");
+  if (files.length === 0) throw new UsageError("missing argument: specify a history to check");
   const html = named.get("html");
-  if (html !== undefined && files.length > 1) throw new UsageError("--html takes one history");
+  if (html !== undefined && files.length > 1) {
+    throw new UsageError("--html requires exactly one history");
+  }
   const format = named.get("format");
   if (format !== undefined && !(FORMATS as readonly string[]).includes(format)) {
     throw new UsageError(`--format must be one of ${FORMATS.join(", ")}: got ${format}`);
@@ -165,13 +168,15 @@ function transactionsFrom(named: ReadonlyMap<string, string>): TransactionOption
   if (model === undefined) {
     for (const name of ["consistency", "version-order"]) {
       if (!named.has(name)) continue;
-      throw new UsageError(`--${name} is for the models ${TRANSACTION_MODELS.join(" and ")}`);
+      throw new UsageError(
+        `--${name} applies only to the models ${TRANSACTION_MODELS.join(" and ")}`,
+      );
     }
     return undefined;
   }
   if (named.has("nil")) {
     throw new UsageError(
-      `--nil is not for ${model}: there, null is a key's state before any write`,
+      `--nil does not apply to ${model}, where null always means that the key has not been written`,
     );
   }
   const name = named.get("consistency") ?? "strict-serializable";
@@ -185,7 +190,7 @@ function transactionsFrom(named: ReadonlyMap<string, string>): TransactionOption
     const found = VERSION_ORDERS.find((each) => each === order.trim());
     if (found !== undefined) return found;
     throw new UsageError(
-      `--version-order must be of ${VERSION_ORDERS.join(", ")}: got ${order.trim()}`,
+      `--version-order must be one or more of ${VERSION_ORDERS.join(", ")}: got ${order.trim()}`,
     );
   });
   const init = named.get("init");
@@ -203,11 +208,13 @@ function transactionsFrom(named: ReadonlyMap<string, string>): TransactionOption
 }
 
 function modelFrom(text: string | undefined, init: string | undefined): ModelReference {
-  if (text === undefined) throw new UsageError("name a model with --model");
+  if (text === undefined) throw new UsageError("missing option: specify a model with --model");
   try {
     const reference = parseModelReference(text);
     if (!MODEL_NAMES.includes(reference.name)) {
-      throw new TypeError(`no model "${reference.name}": choose one of ${MODEL_NAMES.join(", ")}`);
+      throw new TypeError(
+        `unknown model "${reference.name}": choose one of ${MODEL_NAMES.join(", ")}`,
+      );
     }
     const value: Json | undefined = init === undefined ? reference.init : parseLooseJson(init);
     return value === undefined ? { name: reference.name } : { name: reference.name, init: value };
@@ -242,12 +249,16 @@ const SIZE_UNITS_BYTES: Readonly<Record<string, number>> = {
 
 function durationMs(text: string): number {
   const match = /^(\d+(?:\.\d+)?)(ms|s|m|h)$/.exec(text);
-  if (match === null) throw new UsageError(`--timeout must be like 500ms, 60s, 5m: got ${text}`);
+  if (match === null) {
+    throw new UsageError(`--timeout must be a duration such as 500ms, 60s or 5m: got ${text}`);
+  }
   return Number(match[1]) * DURATION_UNITS_MS[match[2]!]!;
 }
 
 function sizeBytes(text: string): number {
   const match = /^(\d+(?:\.\d+)?)([KMG]i?B)$/i.exec(text);
-  if (match === null) throw new UsageError(`--memory must be like 512MB or 2GB: got ${text}`);
+  if (match === null) {
+    throw new UsageError(`--memory must be a size such as 512MB or 2GB: got ${text}`);
+  }
   return Number(match[1]) * SIZE_UNITS_BYTES[match[2]!.toUpperCase()]!;
 }

@@ -29,7 +29,7 @@ export function reportText(
     lines.push(`  ${counterexample.explanation}`);
     lines.push(
       `  ${counterexample.minimal ? "Minimal illegal" : "Illegal"} sub-history` +
-        `${counterexample.verified ? ", verified again" : ""}:`,
+        `${counterexample.verified ? ", verified" : ""}:`,
     );
     const operations = placed(history.operations, model);
     const rows = rowsOf(model as AnyModel, operations, counterexample, LISTED_MAX);
@@ -46,8 +46,8 @@ export function reportText(
 function nilNote({ nil, nilReadCount }: ParsedHistory): string {
   const reads = nilReadCount === 1 ? "1 read of null" : `${nilReadCount} reads of null`;
   return nil === "unknown"
-    ? `${reads} taken to say nothing; --nil absent: the value was null`
-    : `${reads} taken as the value null; --nil unknown: such a read says nothing`;
+    ? `${reads} treated as matching any value; use --nil absent to treat null as the value`
+    : `${reads} treated as the value null; use --nil unknown to let null match any value`;
 }
 
 /** Returns one line of JSON. Each order is an array of indexes into the parsed operations. */

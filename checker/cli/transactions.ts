@@ -41,7 +41,9 @@ function isLogged(start: string, format: Format | undefined): boolean {
   }
   if (format === undefined) return LOGGED.has(detected);
   if (isJson(detected) !== isJson(format)) {
-    throw new HistoryError(`--format ${format}: the history begins like ${detected}`);
+    throw new HistoryError(
+      `--format ${format} does not match the history, which looks like ${detected}`,
+    );
   }
   return false;
 }
@@ -94,7 +96,7 @@ export async function judgeTransactions(
 export function reportTransactions(file: string, verdict: TransactionVerdict): string {
   const { transactionCount, failedCount, unknownOutcomeCount, elapsedMs, counts } = verdict;
   const head = {
-    legal: "legal, nothing speaks against",
+    legal: "legal, consistent with",
     illegal: "illegal, not",
     unknown: "unknown whether",
   }[verdict.verdict];
@@ -112,7 +114,7 @@ export function reportTransactions(file: string, verdict: TransactionVerdict): s
   if (verdict.not.length > 0) {
     lines.push(`  Ruled out: ${verdict.not.join(", ")}, and everything stronger`);
   }
-  lines.push(`  Strongest that nothing speaks against: ${verdict.strongest.join(", ") || "none"}`);
+  lines.push(`  Strongest models not ruled out: ${verdict.strongest.join(", ") || "none"}`);
   for (const { text } of verdict.remarks) lines.push(`  Note: ${text}`);
   const shown = new Map<string, number>();
   for (const anomaly of verdict.anomalies) {
@@ -125,7 +127,7 @@ export function reportTransactions(file: string, verdict: TransactionVerdict): s
 
 function tell({ type, text, transactions, cycle, smallest }: Anomaly): string[] {
   const lines = [`${type}: ${text}`];
-  if (smallest === false) lines.push("There may be a smaller one: the search was cut short.");
+  if (smallest === false) lines.push("A smaller example may exist: the search reached its limit.");
   transactions.forEach((transaction, i) =>
     lines.push(`  T${i + 1}  ${describeTransaction(transaction)}`)
   );

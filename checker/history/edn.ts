@@ -80,7 +80,7 @@ export class EdnReader {
     this.#at++;
     this.#skip();
     if (this.#at < this.#text.length) {
-      throw new HistoryError(`something follows the history's closing "${close}"`, this.#line);
+      throw new HistoryError(`unexpected text after the history's closing "${close}"`, this.#line);
     }
   }
 
@@ -143,7 +143,9 @@ export class EdnReader {
     const items: Json[] = [];
     for (;;) {
       this.#skip(depth);
-      if (this.#at >= this.#text.length) this.#fail(`no "${close}" closes line ${openLine}`);
+      if (this.#at >= this.#text.length) {
+        this.#fail(`missing "${close}" for the bracket opened on line ${openLine}`);
+      }
       if (this.#text[this.#at] === close) {
         this.#at++;
         return items;
@@ -197,7 +199,7 @@ export class EdnReader {
       }
       from = this.#at + 1;
     }
-    return this.#fail(`the string of line ${openLine} is never closed`);
+    return this.#fail(`unterminated string starting on line ${openLine}`);
   }
 
   #character(): string {
@@ -228,11 +230,11 @@ export class EdnReader {
     if (token === "true") return true;
     if (token === "false") return false;
     if (token.startsWith(":")) {
-      if (token.length === 1) this.#fail('a lone ":" is no keyword');
+      if (token.length === 1) this.#fail('a keyword needs a name after ":"');
       return token.slice(1);
     }
     if (INTEGER.test(token) || FLOAT.test(token)) return exactNumber(token.replace(/[NM]$/, ""));
-    if (/^[+-]?\d/.test(token)) this.#fail(`"${token}" is no number`);
+    if (/^[+-]?\d/.test(token)) this.#fail(`"${token}" is not a valid number`);
     return token;
   }
 

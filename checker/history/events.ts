@@ -30,7 +30,9 @@ export function eventFrom(value: Json | undefined, line: number): HistoryEvent {
       line,
     );
   }
-  if (f !== undefined && typeof f !== "string") throw new HistoryError('"f" must be a name', line);
+  if (f !== undefined && typeof f !== "string") {
+    throw new HistoryError('"f" must be a string or keyword', line);
+  }
   if (type === "invoke" && f === undefined && fields.input === undefined) {
     throw new HistoryError('an invocation needs an "f" or an "input"', line);
   }

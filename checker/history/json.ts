@@ -34,15 +34,15 @@ export function* jsonForms(text: string): Generator<JsonForm> {
       } else if (depth < outside) {
         between(text.slice(after, index), line);
         if (text.slice(index + 1).trim() === "") return;
-        throw new HistoryError("something follows the end of the history's list", line);
+        throw new HistoryError("unexpected text after the end of the history's array", line);
       }
     }
   }
-  if (depth > 0) throw new HistoryError("the file ends before the history does", line);
+  if (depth > 0) throw new HistoryError("the file ends inside an object or array", line);
   between(text.slice(after), line);
 }
 
 function between(text: string, line: number): void {
   if (/^[\s,]*$/.test(text)) return;
-  throw new HistoryError(`expected an event, a map: got ${text.trim().slice(0, 40)}`, line);
+  throw new HistoryError(`expected an event object: got ${text.trim().slice(0, 40)}`, line);
 }

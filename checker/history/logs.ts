@@ -50,7 +50,7 @@ export function* logEvents(text: string): Generator<HistoryEvent> {
       inMessage ||= MESSAGE.test(line);
       if (inMessage) continue;
       throw new HistoryError(
-        `expected "PROCESS :type :f value", or a log's line: got ${
+        `expected "PROCESS :type :f value" or a log message: got ${
           JSON.stringify(line.slice(0, 60))
         }`,
         number,
@@ -80,7 +80,7 @@ function valueOf(text: string | undefined, type: string, line: number): Json {
   const reader = new EdnReader(own, line);
   const form = reader.next();
   if (form === undefined || type !== "fail" && reader.next() !== undefined) {
-    throw new HistoryError(`"${own}" is not one value`, line);
+    throw new HistoryError(`expected a single value: got "${own}"`, line);
   }
   return form.value;
 }

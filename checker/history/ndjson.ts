@@ -72,7 +72,10 @@ export class NdjsonReader {
       : "events";
     if (this.#kind === "unknown") this.#kind = kind;
     else if (this.#kind !== kind) {
-      throw new HistoryError("a file holds either events or whole operations, not both", line);
+      throw new HistoryError(
+        "a file must contain either events or complete operations, not both",
+        line,
+      );
     }
     if (kind === "events") {
       const event = eventFrom(value, line);
@@ -88,7 +91,7 @@ export class NdjsonReader {
     const last = this.#lastSequence;
     if (!isPosition(sequence) || last !== undefined && comparePositions(sequence, last) <= 0) {
       throw new HistoryError(
-        `"sequence" must grow from line to line: got ${JSON.stringify(sequence)}` +
+        `"sequence" must increase from line to line: got ${JSON.stringify(sequence)}` +
           (last === undefined ? "" : ` after ${last}`),
         line,
       );

@@ -127,8 +127,8 @@ export class OperationBuilder {
     const { key } = (operation.input ?? {}) as { readonly key?: Json };
     if (event.key !== undefined && key !== undefined && !equalValues(event.key, key)) {
       throw new HistoryError(
-        `process ${event.process} completes a call of key ${JSON.stringify(event.key)}, but its ` +
-          `open call is of key ${JSON.stringify(key)}`,
+        `process ${event.process} completes a call on key ${JSON.stringify(event.key)}, but its ` +
+          `open call is on key ${JSON.stringify(key)}`,
         event.line,
       );
     }

@@ -69,7 +69,7 @@ export function detectFormat(start: string): Format {
   if (isEventText(text)) return "jepsen-txt";
   if (/^[A-Z]+\s+[\w.$-]+\s+-/.test(text) || holdsLoggedEvent(text)) return "porcupine-etcd";
   throw new HistoryError(
-    `the format is none of ${FORMATS.join(", ")}: it starts with ${
+    `unrecognized format (expected one of ${FORMATS.join(", ")}): the history starts with ${
       JSON.stringify(text.slice(0, 40))
     }`,
     start.slice(0, start.length - text.length).split("\n").length,
@@ -124,7 +124,7 @@ export class HistoryReader {
         : build(eventsOf(format, this.#pending), fail));
     const operations = reader.end();
     // A history with events but no operations (only failures or nemesis events) is valid.
-    if (reader.isEmpty) throw new HistoryError("the history is empty: it holds no event");
+    if (reader.isEmpty) throw new HistoryError("the history is empty: it contains no events");
     numberPositions(operations);
     const nil = this.#options.nil ??
       (format === "edn" || format === "jepsen-txt" ? "unknown" : "absent");

@@ -41,7 +41,9 @@ export function holdsTuples(operations: readonly Operation[]): boolean {
   if (unfit === undefined) return certain;
   if (!asks) return false;
   throw new HistoryError(
-    `the call names ${JSON.stringify(unfit.input)}, and its answer ${JSON.stringify(unfit.output)}`,
+    `the keys of the call ${JSON.stringify(unfit.input)} and its response ${
+      JSON.stringify(unfit.output)
+    } differ`,
     unfit.line,
   );
 }

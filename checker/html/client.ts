@@ -349,14 +349,14 @@ export function startPage(): void {
     if (operation.place !== undefined) {
       add(
         "div",
-        `number ${operation.place + 1} in the order found; state after it: ${operation.state}`,
+        `position ${operation.place + 1} in the linearization; resulting state: ${operation.state}`,
       );
     } else if (operation.id === data.blocked) {
       add(
         "div",
-        `can't be placed; the state was ${(data.states ?? []).join(", or ") || "never right"}`,
+        `cannot be linearized; possible states: ${(data.states ?? []).join(", or ") || "none"}`,
       );
-    } else add("div", operation.end === undefined ? "need not have happened" : "not placed");
+    } else add("div", operation.end === undefined ? "may not have taken effect" : "not linearized");
     const box = tip.getBoundingClientRect();
     tip.style.left = `${Math.max(4, Math.min(x + 14, width - box.width - 8))}px`;
     tip.style.top = `${y + 18 + box.height > height ? Math.max(4, y - box.height - 12) : y + 18}px`;
@@ -399,7 +399,7 @@ export function startPage(): void {
     const element = document.createElement("table");
     element.createCaption().textContent = caption;
     const head = element.createTHead().insertRow();
-    for (const title of ["", "process", "operation", "called", "returned", "state after it"]) {
+    for (const title of ["", "process", "operation", "called", "returned", "resulting state"]) {
       const cell = document.createElement("th");
       cell.textContent = title;
       head.append(cell);
@@ -575,7 +575,9 @@ export function startPage(): void {
   fit();
   if (counterexample.size > 0) {
     table(
-      data.minimal === true ? "The smallest part that has no order" : "A part that has no order",
+      data.minimal === true
+        ? "Minimal non-linearizable sub-history"
+        : "Non-linearizable sub-history",
       data.operations.filter(({ id }) => counterexample.has(id)),
     );
     if (operations.length > 40) goToBlocked();

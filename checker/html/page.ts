@@ -51,7 +51,7 @@ ${data.reason === undefined ? "" : `<p class="why">${escapeHtml(data.reason)}</p
 <label>Partition <select id="part"></select></label>
 <label class="choice"><input type="checkbox" id="only"> only the counterexample</label>
 <label>Search <input type="search" id="search" placeholder="key, value, process…"></label>
-<button id="previous" title="previous hit">‹</button><button id="next" title="next hit">›</button>
+<button id="previous" title="previous match">‹</button><button id="next" title="next match">›</button>
 <span id="hits"></span>
 <span class="grow"></span>
 <button id="blocked">Blocked operation</button>
@@ -59,16 +59,16 @@ ${data.reason === undefined ? "" : `<p class="why">${escapeHtml(data.reason)}</p
 <button id="all">All</button>
 </nav>
 <main>
-<canvas id="chart" tabindex="0" role="img" aria-label="Processes as lanes, operations as bars in the order of the record"></canvas>
+<canvas id="chart" tabindex="0" role="img" aria-label="Timeline with one lane per process and one bar per operation"></canvas>
 <div id="tip" hidden></div>
 </main>
 <p class="legend">
-<span><i class="done"></i>in the order found (the dot is its place, the line the order)</span>
-<span><i class="left"></i>not placed</span>
-<span><i class="open"></i>outcome unknown: no end</span>
-<span><i class="blocked"></i>can't be placed</span>
+<span><i class="done"></i>linearized (dots mark the linearization points)</span>
+<span><i class="left"></i>not linearized</span>
+<span><i class="open"></i>outcome unknown</span>
+<span><i class="blocked"></i>cannot be linearized</span>
 <span><i class="part-of"></i>part of the counterexample</span>
-<span class="keys">drag or arrows: move · wheel, + and −: zoom · 0: whole history</span>
+<span class="keys">drag or arrows: pan · wheel, + and −: zoom · 0: fit all</span>
 </p>
 <section id="tables"></section>
 <script type="application/json" id="data">${json}</script>

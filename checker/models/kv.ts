@@ -382,7 +382,7 @@ function validate(operation: KvOperation): string | undefined {
   if (status !== undefined && !STATUSES[input.f]!.includes(status)) {
     return `status ${
       show(status)
-    } decides nothing about a ${input.f}: record it as "info" (unknown) ` +
+    } is not a definite result of a ${input.f}: record it as "info" (unknown) ` +
       `or "fail" (did not happen)`;
   }
   if (revision !== undefined && typeof revision !== "number") {

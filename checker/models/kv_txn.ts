@@ -431,10 +431,10 @@ function validateTxn(operation: TxnOperation): string | undefined {
     ) {
       continue;
     }
-    return `not a comparison: ${show(compare as Json)}`;
+    return `invalid comparison: ${show(compare as Json)}`;
   }
   for (const step of [...input.then ?? [], ...input.else ?? []]) {
-    if (!KINDS.includes(step.kind)) return `not a transaction's operation: ${show(step as Json)}`;
+    if (!KINDS.includes(step.kind)) return `invalid transaction step: ${show(step as Json)}`;
   }
   if (isKnown(operation) && output !== undefined && fieldsOf(output) === undefined) {
     return `the response must be {succeeded, revision, results}: got ${show(output as Json)}`;

@@ -77,7 +77,7 @@ class Beginnings {
   }
 
   describe(state: number): string {
-    if (state === UNREAD) return "a text that no get returned";
+    if (state === UNREAD) return "a string that no get returned";
     const { from, length } = this.#all[state]!;
     return show(this.#texts[from]!.slice(0, length));
   }

@@ -48,7 +48,9 @@ export const MODEL_NAMES: readonly string[] = Object.keys(FACTORIES);
 export function modelNamed(reference: ModelReference): AnyModel | AnyNondeterministicModel {
   const factory = FACTORIES[reference.name];
   if (factory === undefined) {
-    throw new TypeError(`no model "${reference.name}": choose one of ${MODEL_NAMES.join(", ")}`);
+    throw new TypeError(
+      `unknown model "${reference.name}": choose one of ${MODEL_NAMES.join(", ")}`,
+    );
   }
   return factory(reference.init);
 }
@@ -59,7 +61,7 @@ export function modelNamed(reference: ModelReference): AnyModel | AnyNondetermin
  */
 export function parseModelReference(text: string): ModelReference {
   const match = /^\s*([\w-]+)\s*(?:\(\s*init\s*=([\s\S]*)\))?\s*$/.exec(text);
-  if (match === null) throw new TypeError(`not a model: ${JSON.stringify(text)}`);
+  if (match === null) throw new TypeError(`invalid model reference: ${JSON.stringify(text)}`);
   const [, name, init] = match;
   return init === undefined ? { name: name! } : { name: name!, init: parseLooseJson(init) };
 }
@@ -87,20 +89,24 @@ export function parseLooseJson(text: string): Json {
 function mapOf(name: string, init: Json | undefined): Record<string, Json> {
   if (init === undefined || init === null) return {};
   const fields = fieldsOf(init);
-  if (fields === undefined) throw new TypeError(`${name} starts from a map: got ${show(init)}`);
+  if (fields === undefined) {
+    throw new TypeError(`the initial value of ${name} must be a map: got ${show(init)}`);
+  }
   return fields as Record<string, Json>;
 }
 
 function listOf(name: string, init: Json | undefined): readonly Json[] {
   if (init === undefined || init === null) return [];
-  if (!Array.isArray(init)) throw new TypeError(`${name} starts from a list: got ${show(init)}`);
+  if (!Array.isArray(init)) {
+    throw new TypeError(`the initial value of ${name} must be a list: got ${show(init)}`);
+  }
   return init;
 }
 
 function numberOf(name: string, init: Json | undefined): number | undefined {
   if (init === undefined || init === null) return undefined;
   if (typeof init !== "number") {
-    throw new TypeError(`${name} starts from a number: got ${show(init)}`);
+    throw new TypeError(`the initial value of ${name} must be a number: got ${show(init)}`);
   }
   return init;
 }
@@ -108,7 +114,7 @@ function numberOf(name: string, init: Json | undefined): number | undefined {
 function textOf(name: string, init: Json | undefined): string {
   if (init === undefined || init === null) return "";
   if (typeof init !== "string") {
-    throw new TypeError(`${name} starts from a string: got ${show(init)}`);
+    throw new TypeError(`the initial value of ${name} must be a string: got ${show(init)}`);
   }
   return init;
 }

@@ -58,7 +58,7 @@ function judgedByFacts({ name, functions, flaws, validate }: Totals): Model<null
           : ` -> ${output === "?" ? output : show(output)}`;
       return `${f}${asked}${answer}${flaw === undefined ? "" : `, but ${flaw}`}`;
     },
-    describeState: () => "of no matter",
+    describeState: () => "irrelevant",
   };
 }
 
@@ -85,8 +85,8 @@ export function bank(total?: number): Model<null, TotalOperation> {
         const sum = sumOf(balances);
         expected ??= sum;
         const debt = Object.entries(balances).find(([, balance]) => Number(balance) < 0);
-        if (sum !== expected) flaws.set(i, `${sum} is not the ${expected} that there are`);
-        else if (debt !== undefined) flaws.set(i, `account ${debt[0]} holds ${debt[1]}`);
+        if (sum !== expected) flaws.set(i, `the total is ${sum} instead of ${expected}`);
+        else if (debt !== undefined) flaws.set(i, `account ${debt[0]} has balance ${debt[1]}`);
       });
       return flaws;
     },
@@ -94,7 +94,7 @@ export function bank(total?: number): Model<null, TotalOperation> {
       const wrong = Object.entries(balancesOf(operation) ?? {}).find(([, balance]) =>
         typeof balance !== "number"
       );
-      return wrong && `account ${wrong[0]} must hold a number: got ${show(wrong[1])}`;
+      return wrong && `the balance of account ${wrong[0]} must be a number: got ${show(wrong[1])}`;
     },
   });
 }
@@ -132,7 +132,10 @@ export function counter(init = 0): Model<null, TotalOperation> {
           const from = since.get(i)![0] + taken;
           const to = since.get(i)![1] + added;
           if (output < from || output > to) {
-            flaws.set(i, from === to ? `it was ${from}` : `it was between ${from} and ${to}`);
+            flaws.set(
+              i,
+              from === to ? `the counter was ${from}` : `the counter was between ${from} and ${to}`,
+            );
           }
         }
       }
@@ -182,7 +185,7 @@ export function totalQueue(): Model<null, TotalOperation> {
         for (const element of takenBy(operation).map(canonical)) {
           taken.add(element);
           const since = asked.get(element);
-          if (since === undefined) flaws.set(i, `nobody enqueued ${element}`);
+          if (since === undefined) flaws.set(i, `${element} was never enqueued`);
           else if (since > operation.return!) flaws.set(i, `${element} was enqueued only later`);
         }
       });
@@ -190,7 +193,7 @@ export function totalQueue(): Model<null, TotalOperation> {
       history.forEach((operation, i) => {
         const { f, value } = operation.input;
         if (f === "enqueue" && isKnown(operation) && !taken.has(canonical(value))) {
-          flaws.set(i, "it never came out, though the queue was drained");
+          flaws.set(i, "it was never dequeued, although the queue was drained");
         }
       });
       return flaws;

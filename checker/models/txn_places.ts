@@ -65,11 +65,14 @@ export function placeByKeys<Op extends Operation>(
     if (isPlaced(operation)) return operation;
     const [key] = keys[i]!;
     if (key === undefined) {
-      throw new HistoryError("its partition can't be told: it names no key", operation.line);
+      throw new HistoryError(
+        "cannot infer the operation's partition: it has no key",
+        operation.line,
+      );
     }
     if (torn >= 0) {
       throw new HistoryError(
-        "its keys are of two partitions, so that of operations without one can't be told",
+        "cannot infer missing partitions: this operation's keys are in two partitions",
         history[torn]!.line,
       );
     }

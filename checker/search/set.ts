@@ -78,7 +78,7 @@ export function checkSet(model: AnyModel, operations: readonly Operation[]): Zon
 /** Returns an element of `some` that is not in `others`. */
 function missing(some: ReadonlySet<string>, others: ReadonlySet<string>): string {
   for (const element of some) if (!others.has(element)) return element;
-  throw new Error("a set that is no subset has an element of its own");
+  throw new Error("expected the first set to have an element that the second lacks");
 }
 
 /**

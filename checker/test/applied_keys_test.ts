@@ -37,7 +37,7 @@ function history(seed: number): Operation[] {
   return operations;
 }
 
-Deno.test("checkApplied() takes processes that move from key to key", () => {
+Deno.test("checkApplied() accepts processes that alternate between keys", () => {
   for (let seed = 1; seed <= 200; seed++) {
     assertEquals(checkApplied(history(seed), kv()).verdict, "linearizable", `seed ${seed}`);
   }

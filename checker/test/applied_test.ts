@@ -44,7 +44,7 @@ Deno.test("checkApplied() accepts an order that is a linearization", () => {
   assertEquals(checkApplied(history, kv()).verdict, "linearizable");
 });
 
-Deno.test("checkApplied() refuses an order that is none, though another would do", () => {
+Deno.test("checkApplied() rejects an invalid applied order even if another order is a linearization", () => {
   const history = [put(1, 0, 9, 1, 4), put(2, 1, 8, 2, 5), get(3, 10, 11, 1, 5)];
   assertEquals(check(history, kv()).verdict, "linearizable");
   const { verdict, counterexample } = checkApplied(history, kv());
@@ -52,7 +52,7 @@ Deno.test("checkApplied() refuses an order that is none, though another would do
   assertStringIncludes(counterexample!.explanation, "not a linearization, though another is");
 });
 
-Deno.test("checkApplied() refuses positions that contradict the record", () => {
+Deno.test("checkApplied() rejects positions that contradict real-time order", () => {
   const history = [put(1, 0, 1, 1, 7), put(2, 2, 3, 2, 6)];
   assertEquals(check(history, kv()).verdict, "linearizable");
   assertStringIncludes(
@@ -61,7 +61,7 @@ Deno.test("checkApplied() refuses positions that contradict the record", () => {
   );
 });
 
-Deno.test("checkApplied() puts in what is unknown where it is needed", () => {
+Deno.test("checkApplied() inserts operations of unknown outcome where they are needed", () => {
   const history = [
     put(1, 0, 1, 1, 4),
     put(2, 2, undefined, 2),
@@ -73,7 +73,7 @@ Deno.test("checkApplied() puts in what is unknown where it is needed", () => {
   assertEquals(checkApplied(early, kv()).verdict, "illegal");
 });
 
-Deno.test("an order that checkApplied() accepts is one that check() accepts", () => {
+Deno.test("check() accepts every history that checkApplied() accepts", () => {
   const operation = fc.record({
     call: fc.nat(12),
     length: fc.integer({ min: 1, max: 6 }),

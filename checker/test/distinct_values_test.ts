@@ -70,7 +70,7 @@ const CASES: readonly Case[] = [
     },
   },
   {
-    model: { ...fifoQueue(), name: "queue with unanswered dequeues" } as AnyModel,
+    model: { ...fifoQueue(), name: "queue with dequeues of unknown outcome" } as AnyModel,
     decide: checkQueue,
     history(random: () => number) {
       return CASES[0]!.history(random).map((operation) =>
@@ -95,7 +95,7 @@ const CASES: readonly Case[] = [
 ];
 
 for (const { model, decide, history, mayPass = false } of CASES) {
-  Deno.test(`a ${model.name} with distinct values is decided as by trying every order`, () => {
+  Deno.test(`the fast path agrees with brute force on a ${model.name} with distinct values`, () => {
     let legal = 0;
     for (let seed = FIRST_SEED; seed < FIRST_SEED + HISTORIES; seed++) {
       const operations = history(randomFrom(seed));
@@ -105,7 +105,10 @@ for (const { model, decide, history, mayPass = false } of CASES) {
       assertEquals(result.kind, expected, `seed ${seed}: ${JSON.stringify(operations)}`);
       if (result.kind === "illegal") {
         const named = result.reduced?.operations ?? result.conflict.map((i) => operations[i]!);
-        assert(!isLinearizable(named, model), `seed ${seed}: what it names is no conflict`);
+        assert(
+          !isLinearizable(named, model),
+          `seed ${seed}: the reported conflict is linearizable`,
+        );
       }
       if (result.kind !== "linearizable") continue;
       legal++;
@@ -127,7 +130,7 @@ function longHistory(count: number, next: (i: number) => Partial<Operation>): Op
   });
 }
 
-Deno.test("long histories of queues and sets are decided, and what is wrong is named", () => {
+Deno.test("long queue and set histories are decided without search, and a lost element is reported", () => {
   const queued = longHistory(20_000, (i) =>
     i % 3 < 2 ? { input: { f: "enqueue", value: i } } : {
       input: { f: "dequeue" },
@@ -160,7 +163,7 @@ function inTurn(...calls: [input: Json, output?: Json][]): Operation[] {
   }));
 }
 
-Deno.test("a queue with dequeues that were never answered is decided", () => {
+Deno.test("a queue history with dequeues of unknown outcome is decided", () => {
   const turns = Array.from({ length: 300 }, (_, i): [Json, Json?][] => [
     [{ f: "enqueue", value: i }, null],
     i % 100 === 50 ? [{ f: "dequeue" }] : [{ f: "dequeue" }, i],
@@ -180,7 +183,7 @@ Deno.test("a queue with dequeues that were never answered is decided", () => {
   assertEquals(verdictOf(crossed), "illegal");
 });
 
-Deno.test("the proof that a whole read lacks an element leaves out the others", () => {
+Deno.test("the counterexample for a read that lacks an element omits the other elements", () => {
   const added = [0, 1, 2, 3, 4, 5, 6, 7].map((value): [Json, Json] => [{ f: "add", value }, true]);
   const removed = [0, 1, 2].map((value): [Json, Json] => [{ f: "remove", value }, true]);
   const verdict = check(inTurn(...added, ...removed, [{ f: "read" }, []]), set());
@@ -188,7 +191,7 @@ Deno.test("the proof that a whole read lacks an element leaves out the others", 
   assertEquals(verdict.counterexample!.operations.length, 2);
 });
 
-Deno.test("of registers what has no source is found at once, in as few calls as prove it", () => {
+Deno.test("unwritten and stale register reads are found without search, with a minimal counterexample", () => {
   const random = randomFrom(7);
   const draw = (count: number) => Math.floor(random() * count);
   let value = 0;

@@ -70,7 +70,7 @@ async function formsOf(text: string): Promise<Record<string, Uint8Array | string
   };
 }
 
-Deno.test("a history reads the same zipped, in UTF-16, as an array, and out of containers", async () => {
+Deno.test("a history parses identically from gzip, UTF-16, a JSON array and container logs", async () => {
   await withFolder(await formsOf(STALE), async (folder) => {
     const clean = (await readHistoryFile(`${folder}/plain`)).operations;
     for await (const { name } of Deno.readDir(folder)) {
@@ -84,7 +84,7 @@ Deno.test("a history reads the same zipped, in UTF-16, as an array, and out of c
   });
 });
 
-Deno.test("so do transactions, and logs of them", async () => {
+Deno.test("a transactional history parses from every encoding and from Jepsen logs", async () => {
   const log = TRANSACTIONS.trimEnd().split("\n").map((line) => {
     const { process, type, value } = JSON.parse(line);
     const edn = JSON.stringify(value).replaceAll("null", "nil").replaceAll(",", " ");
@@ -108,7 +108,7 @@ Deno.test("so do transactions, and logs of them", async () => {
   });
 });
 
-Deno.test("a folder stands for the history in it", async () => {
+Deno.test("a folder resolves to the history file in it", async () => {
   await withFolder({
     "history.edn.gz": await gzip(new TextEncoder().encode("[{:process 0 :type :invoke :f :read}]")),
   }, async (folder) => {
@@ -117,11 +117,15 @@ Deno.test("a folder stands for the history in it", async () => {
     await Deno.symlink(folder, `${folder}/store/latest`);
     assertEquals((await readHistoryFile(`${folder}/store/`)).operations.length, 1);
     await Deno.mkdir(`${folder}/empty`);
-    await assertRejects(() => readHistoryFile(`${folder}/empty`), HistoryError, "holds no history");
+    await assertRejects(
+      () => readHistoryFile(`${folder}/empty`),
+      HistoryError,
+      "contains no history",
+    );
   });
 });
 
-Deno.test("a file that can't be read is refused with its cause", async () => {
+Deno.test("an unreadable file is rejected with the cause", async () => {
   const zipped = await gzip(new TextEncoder().encode(STALE.repeat(50)));
   await withFolder({
     "zip": new Uint8Array([0x50, 0x4b, 3, 4, 0]),
@@ -133,14 +137,14 @@ Deno.test("a file that can't be read is refused with its cause", async () => {
       const [name, cause] of [
         ["zip", "zip archive"],
         ["zst", "zstd"],
-        ["cut", "cut short"],
+        ["cut", "truncated"],
         ["latin", "save it as UTF-8"],
       ] as const
     ) await assertRejects(() => readHistoryFile(`${folder}/${name}`), HistoryError, cause);
   });
 });
 
-Deno.test("logs read the same whatever stands before an event, with tabs and with spaces", () => {
+Deno.test("Jepsen logs parse identically with any line prefix and with tabs or spaces", () => {
   const events = (seen: number) => [
     "3\t:invoke\t:read\tnil",
     "3\t:ok\t:read\tnil",
@@ -172,7 +176,7 @@ Deno.test("logs read the same whatever stands before an event, with tabs and wit
   }
 });
 
-Deno.test("history.txt means what history.edn means", () => {
+Deno.test("history.txt is interpreted with the same defaults as history.edn", () => {
   const text = (seen: string) =>
     `0\t:invoke\t:write\t[3 1]
 0\t:ok\t:write\t[3 1]
@@ -192,27 +196,27 @@ Deno.test("history.txt means what history.edn means", () => {
   assertThrows(() => parseHistory(text("1] [3 2")), HistoryError, "line 5");
 });
 
-Deno.test("a JSON array names the line of what is wrong in it", () => {
+Deno.test("errors in a JSON array report their line", () => {
   const good = '{"process":0,"type":"invoke","f":"read"}';
   for (
     const [text, cause] of [
       [`[${good},\n{"process":0}]`, 'line 2: "type"'],
       [`[${good},\n 3]`, "line 2: expected an event"],
       [`[${good}\n`, "line 2: the file ends"],
-      [`[${good}]\n[]`, "something follows"],
+      [`[${good}]\n[]`, "unexpected text after"],
     ] as const
   ) assertThrows(() => parseHistory(text), HistoryError, cause);
 });
 
-Deno.test("a tab within a value of history.txt is part of it", () => {
+Deno.test("a tab inside a string in history.txt is part of the value", () => {
   const value = (text: string) =>
     parseHistory(`0\t:invoke\t:write\t${text}\n0\t:ok\t:write\t${text}\n`).operations[0]!.input;
   assertEquals(value('"a\tb"'), { f: "write", value: "a\tb" });
   assertEquals(value('["a\tb" "\\"\t"]'), { f: "write", value: ["a\tb", '"\t'] });
-  assertThrows(() => value("1 2"), HistoryError, "not one value");
+  assertThrows(() => value("1 2"), HistoryError, "expected a single value");
 });
 
-Deno.test("the format that is named holds for transactions, too", async () => {
+Deno.test("an explicit format also applies to transactional histories", async () => {
   await withFolder({ "h.ndjson": TRANSACTIONS }, async (folder) => {
     const read = (format?: "edn" | "ndjson" | "jepsen-txt") =>
       readTransactions(`${folder}/h.ndjson`, "list-append", format);
@@ -220,13 +224,13 @@ Deno.test("the format that is named holds for transactions, too", async () => {
     await assertRejects(
       () => read("edn"),
       HistoryError,
-      "--format edn: the history begins like ndjson",
+      "--format edn does not match the history, which looks like ndjson",
     );
     await assertRejects(() => read("jepsen-txt"), HistoryError, "line 1");
   });
 });
 
-Deno.test("deno task check takes paths of the folder that it is called from", async () => {
+Deno.test("deno task check resolves paths against the caller's directory", async () => {
   await withFolder({ "h.ndjson": STALE }, async (folder) => {
     const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
       args: [

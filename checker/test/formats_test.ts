@@ -43,7 +43,7 @@ Deno.test("parseHistory() reads NDJSON events in record order", () => {
   assertEquals(check(operations, register()).verdict, "linearizable");
 });
 
-Deno.test("HistoryReader gives the same result whatever the chunks", () => {
+Deno.test("HistoryReader returns the same result for any chunk size", () => {
   const whole = parseHistory(EVENTS).operations;
   for (let size = 1; size < EVENTS.length; size += 7) {
     const reader = new HistoryReader();
@@ -52,7 +52,7 @@ Deno.test("HistoryReader gives the same result whatever the chunks", () => {
   }
 });
 
-Deno.test("parseHistory() reads NDJSON of whole operations", () => {
+Deno.test("parseHistory() reads NDJSON with one complete operation per line", () => {
   const { operations } = parseHistory(
     `{"process":"a","call":10,"return":12,"input":{"f":"write","value":1},"output":null}
 {"process":"b","call":11,"return":null,"input":{"f":"write","value":2}}
@@ -86,7 +86,7 @@ Deno.test("parseHistory() reads EDN maps without an enclosing vector", () => {
   assertEquals(operations[0]!.output, 3);
 });
 
-Deno.test("parseHistory() reads both of Porcupine's logs", () => {
+Deno.test("parseHistory() reads both of Porcupine's log formats", () => {
   const etcd = parseHistory(
     "INFO  jepsen.core - not an event\nINFO  jepsen.util - 0\t:invoke\t:cas\t[1 2]\n" +
       "INFO  jepsen.util - 0\t:fail\t:cas\t[1 2]\nINFO  jepsen.util - 1\t:invoke\t:read\tnil\n" +
@@ -103,7 +103,7 @@ Deno.test("parseHistory() reads both of Porcupine's logs", () => {
   assertEquals(stores.operations[0]!.input, { f: "get", key: "k", value: null });
 });
 
-Deno.test("both meanings of fail are an option", () => {
+Deno.test("the fail option selects how a failed CAS is interpreted", () => {
   const text =
     "[{:process 0 :type :invoke :f :cas :value [0 1]} {:process 0 :type :fail :f :cas :value [0 1]}]";
   assertEquals(parseHistory(text).operations.length, 0);
@@ -114,7 +114,7 @@ Deno.test("both meanings of fail are an option", () => {
   assertEquals(parseHistory(read, { fail: "not-equal" }).operations.length, 0);
 });
 
-Deno.test("ill-formed lines are errors with their line number", () => {
+Deno.test("a malformed line is an error that reports its line number", () => {
   const good = '{"process":1,"type":"invoke","f":"read"}';
   assert(failure(`${good}\n\n{"process":1,"type":"ok"\n`).startsWith("line 3: not JSON"));
   assert(failure(`${good}\n{"process":1,"type":"okay"}`).startsWith('line 2: "type" must be'));
@@ -130,7 +130,9 @@ Deno.test("ill-formed lines are errors with their line number", () => {
   );
   assert(failure("[{:process 0 :type :invoke :f :read}\n").startsWith("line 2: the file ends"));
   assert(
-    failure("[{:process 0 :type :invoke :f :read}]\n[]").startsWith("line 2: something follows"),
+    failure("[{:process 0 :type :invoke :f :read}]\n[]").startsWith(
+      "line 2: unexpected text after",
+    ),
   );
   assert(
     failure("INFO  jepsen.util - 0\t:invoke\t:read\tnil\ngarbage").startsWith("line 2: expected"),
@@ -142,7 +144,7 @@ Deno.test("ill-formed lines are errors with their line number", () => {
   );
 });
 
-Deno.test("calls and returns that do not pair up are errors", () => {
+Deno.test("unpaired invocations and completions are errors", () => {
   const invoke = '{"process":1,"type":"invoke","f":"read"}\n';
   assertEquals(
     failure(invoke + invoke),
@@ -161,24 +163,24 @@ Deno.test("calls and returns that do not pair up are errors", () => {
     failure(
       '{"process":1,"type":"invoke","f":"r","sequence":2}\n{"process":1,"type":"ok","sequence":2}',
     )
-      .startsWith('line 2: "sequence" must grow'),
+      .startsWith('line 2: "sequence" must increase'),
   );
 });
 
-Deno.test("an empty history is an error, one in which nothing happened is not", () => {
+Deno.test("a history without events is an error, but one without operations parses", () => {
   assertEquals(failure(""), "the history is empty");
   assertEquals(failure("  ; nothing\n"), "the history is empty");
-  assertEquals(failure("[]"), "the history is empty: it holds no event");
+  assertEquals(failure("[]"), "the history is empty: it contains no events");
   assertEquals(parseHistory("[{:process :nemesis :type :info :f :kill}]").operations, []);
   assertThrows(() => check([], register()), HistoryError, "empty");
   assertEquals(check([], register(), { allowEmpty: true }).verdict, "linearizable");
 });
 
-Deno.test("detectFormat() refuses what it does not know", () => {
-  assertThrows(() => detectFormat("hello"), HistoryError, "the format is none of");
+Deno.test("detectFormat() rejects an unknown format", () => {
+  assertThrows(() => detectFormat("hello"), HistoryError, "unrecognized format");
 });
 
-Deno.test("validateOperations() refuses overlap within a process and returns before calls", () => {
+Deno.test("validateOperations() rejects overlapping calls of one process and returns before calls", () => {
   const input = { f: "read" };
   assertThrows(
     () =>
@@ -203,14 +205,18 @@ Deno.test("validateOperations() refuses overlap within a process and returns bef
   validateOperations([{ process: 1, call: 0, input }, { process: 1, call: 3, input }]);
 });
 
-Deno.test("check() names the line of an operation its model can't judge", () => {
+Deno.test("check() reports the line of an operation that the model does not support", () => {
   const { operations } = parseHistory(
     '{"process":1,"type":"invoke","f":"put","key":"a","value":1}\n{"process":1,"type":"ok","output":{"status":504}}',
   );
-  assertThrows(() => check(operations, kv()), HistoryError, "line 1: status 504 decides nothing");
+  assertThrows(
+    () => check(operations, kv()),
+    HistoryError,
+    "line 1: status 504 is not a definite result",
+  );
 });
 
-Deno.test("operationsFrom() takes events in memory", () => {
+Deno.test("operationsFrom() pairs in-memory events", () => {
   const operations = operationsFrom([
     { process: 1, type: "invoke", f: "write", value: 1 },
     { process: 1, type: "info" },
@@ -220,7 +226,7 @@ Deno.test("operationsFrom() takes events in memory", () => {
   assertEquals(operations.map((operation) => operation.return), [undefined, 3]);
 });
 
-Deno.test("parseModelReference() takes names without quotes", () => {
+Deno.test("parseModelReference() accepts unquoted names", () => {
   assertEquals(parseModelReference("multi-register(init={x:0, y:null})"), {
     name: "multi-register",
     init: { x: 0, y: null },
@@ -228,7 +234,7 @@ Deno.test("parseModelReference() takes names without quotes", () => {
   assertThrows(() => parseModelReference("a(b)"), TypeError);
 });
 
-Deno.test("a write answered with what it made of the value wrote that", () => {
+Deno.test("a write that completes with a different value is treated as writing that value", () => {
   const red = '{:value "red" :version 1}';
   const events = (...calls: [f: string, call: string, end: string][]) =>
     calls.map(([f, call, end]) =>

@@ -74,12 +74,15 @@ for (const [name, shape] of Object.entries(SHAPES)) {
         cause: error,
       });
     }
-    assert(legal > count / 20 && legal < count, `one-sided: ${legal} of ${count} linearizable`);
+    assert(
+      legal > count / 20 && legal < count,
+      `unbalanced sample: ${legal} of ${count} linearizable`,
+    );
     console.log(`${name}: ${legal} of ${count} linearizable (seed ${seed})`);
   });
 }
 
-Deno.test("many equal operations of unknown outcome are decided as if each were of a kind of its own", () => {
+Deno.test("grouping equal operations of unknown outcome does not change the verdict", () => {
   const random = randomFrom(seed);
   const draw = (count: number) => Math.floor(random() * count);
   const apart = { ...register(0), usesProcess: true };

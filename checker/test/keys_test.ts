@@ -10,7 +10,7 @@ function verdictOf(text: string, model: string, options = {}) {
   return check(operations, modelNamed({ name: model })).verdict;
 }
 
-Deno.test("registers are told apart by key", () => {
+Deno.test("registers with different keys are independent", () => {
   const written = `{"process":0,"type":"invoke","f":"write","key":"x","value":1}
 {"process":0,"type":"ok"}
 {"process":0,"type":"invoke","f":"write","key":"y","value":2}
@@ -34,7 +34,7 @@ Deno.test("keys of different types are different keys", () => {
   assertEquals(verdictOf(text, "register"), "linearizable");
 });
 
-Deno.test("two processes can hold two locks, not one", () => {
+Deno.test("two processes can hold different locks but not the same lock", () => {
   const both = (other: string) =>
     `{"process":0,"type":"invoke","f":"acquire","key":"a"}
 {"process":0,"type":"ok"}
@@ -46,7 +46,7 @@ Deno.test("two processes can hold two locks, not one", () => {
   }
 });
 
-Deno.test("Jepsen's independent [key value] is a key and a value", () => {
+Deno.test("Jepsen's independent [key value] tuples are split into key and value", () => {
   const history = (seen: string) =>
     `{:type :invoke, :f :write, :value [7 1], :process 0}
 {:type :ok, :f :write, :value [7 1], :process 0}
@@ -64,7 +64,7 @@ Deno.test("Jepsen's independent [key value] is a key and a value", () => {
   assertEquals(verdictOf(history("nil"), "cas-register", { nil: "absent" }), "illegal");
 });
 
-Deno.test("independent locks, sets and queues are told apart, too", () => {
+Deno.test("independent tuples also work for locks, sets and queues", () => {
   const history = (...calls: [f: string, call: string, end: string][]) =>
     calls.map(([f, call, end], process) =>
       `{:process ${process} :type :invoke :f :${f} :value ${call}}
@@ -84,7 +84,7 @@ Deno.test("independent locks, sets and queues are told apart, too", () => {
   );
 });
 
-Deno.test("an answer that names another key than its call is an error", () => {
+Deno.test("a response with a different key than its call is an error", () => {
   const tuples = `{:process 0 :type :invoke :f :read :value [1 nil]}
 {:process 0 :type :ok :f :read :value [2 5]}`;
   assertThrows(() => verdictOf(tuples, "register"), HistoryError, "line 1: ");
@@ -93,7 +93,7 @@ Deno.test("an answer that names another key than its call is an error", () => {
   assertThrows(() => verdictOf(keys, "register"), HistoryError, "line 2: ");
 });
 
-Deno.test("a register that holds pairs is one register", () => {
+Deno.test("a register whose values are pairs is not mistaken for independent tuples", () => {
   const text = `{:process 0 :type :invoke :f :write :value [7 1]}
 {:process 0 :type :ok :f :write :value [7 1]}
 {:process 0 :type :invoke :f :write :value [8 2]}
@@ -104,7 +104,7 @@ Deno.test("a register that holds pairs is one register", () => {
   assertEquals(verdictOf(text, "register"), "illegal");
 });
 
-Deno.test("a read of null says nothing in EDN and null elsewhere, or what the option says", () => {
+Deno.test("a null read matches any value in EDN and only null in NDJSON, unless overridden", () => {
   const edn = `{:process 0, :type :invoke, :f :write, :value 1}
 {:process 0, :type :ok, :f :write, :value 1}
 {:process 1, :type :invoke, :f :read, :value nil}
@@ -126,7 +126,7 @@ Deno.test("a read of null says nothing in EDN and null elsewhere, or what the op
   }
 });
 
-Deno.test("the report says which meaning of null held, and how to have the other", () => {
+Deno.test("the report states how null was interpreted and how to change that", () => {
   const text = `{:process 1, :type :invoke, :f :read, :value nil}
 {:process 1, :type :ok, :f :read, :value nil}`;
   const report = (nil: "unknown" | "absent") => {
@@ -136,11 +136,17 @@ Deno.test("the report says which meaning of null held, and how to have the other
     assertEquals(JSON.parse(reportJson("h", history, verdict)).nil, nil);
     return reportText("h", history, model, verdict);
   };
-  assertStringIncludes(report("unknown"), "1 read of null taken to say nothing; --nil absent");
-  assertStringIncludes(report("absent"), "1 read of null taken as the value null; --nil unknown");
+  assertStringIncludes(
+    report("unknown"),
+    "1 read of null treated as matching any value; use --nil absent",
+  );
+  assertStringIncludes(
+    report("absent"),
+    "1 read of null treated as the value null; use --nil unknown",
+  );
 });
 
-Deno.test("groups of registers are told apart by key", () => {
+Deno.test("multi-register groups with different keys are independent", () => {
   const history = (seen: number) =>
     `{"process":0,"type":"invoke","f":"txn","key":"a","value":[["write","x",1]]}
 {"process":0,"type":"ok","value":[["write","x",1]]}

@@ -110,7 +110,7 @@ function verdictOf(...steps: [KvOperation["input"], KvOperation["output"]][]): b
   return check(history, kv(), OPTIONS).verdict;
 }
 
-Deno.test("kv() takes a touch for a change of the revision, and of whether the key may vanish", () => {
+Deno.test("kv() treats touch as changing the revision and whether the key may expire", () => {
   const key = "a";
   const put = (ttl?: number): [KvOperation["input"], KvOperation["output"]] => [
     { f: "put", key, value: 1, ...(ttl === undefined ? {} : { ttl }) },
@@ -139,7 +139,7 @@ Deno.test("kv() takes a touch for a change of the revision, and of whether the k
   assertEquals(broken.includes(valid), false, `${broken}`);
 });
 
-Deno.test("kvTxn() agrees with kv() where there is one key and no transaction", () => {
+Deno.test("kvTxn() agrees with kv() on single-key histories without transactions", () => {
   const random = randomFrom(seed + 1);
   const oneKey: Shape = {
     ...SHAPES.kv!,
@@ -156,7 +156,7 @@ Deno.test("kvTxn() agrees with kv() where there is one key and no transaction", 
   }
 });
 
-Deno.test("kvTxn() takes no revision for a transaction that changes nothing and tells none", () => {
+Deno.test("kvTxn() allocates no revision to a transaction that changes nothing and reports none", () => {
   const put = (key: string, revision: number) => ({
     input: { f: "put", key, value: 1 },
     output: { status: 201, revision },
@@ -185,7 +185,7 @@ Deno.test("kvTxn() takes no revision for a transaction that changes nothing and 
   assertEquals(verdictOf([put("a", 5), busy, put("b", 7)]), "linearizable");
 });
 
-Deno.test("equalValues() is equality of JSON, whatever the order of fields", () => {
+Deno.test("equalValues() compares JSON values regardless of field order", () => {
   fc.assert(fc.property(fc.jsonValue(), fc.jsonValue(), (a, b) => {
     const same = canonical(a as Json) === canonical(b as Json);
     assertEquals(equalValues(a as Json, b as Json), same);
@@ -222,7 +222,7 @@ const registerHistories = fc.array(
   }))
 );
 
-Deno.test("check() agrees with brute force on shrinkable histories, ties in the record included", () => {
+Deno.test("check() agrees with brute force on shrinkable histories, including tied positions", () => {
   fc.assert(
     fc.property(registerHistories, (history) => {
       const expected = isLinearizable(history, casRegister(0)) ? "linearizable" : "illegal";
@@ -232,7 +232,7 @@ Deno.test("check() agrees with brute force on shrinkable histories, ties in the 
   );
 });
 
-Deno.test("checkZones() applies only to plain, distinct accesses", () => {
+Deno.test("checkZones() applies only to plain reads and writes of distinct values", () => {
   const write = (process: number, value: number): Operation => ({
     process,
     call: process,
@@ -246,7 +246,7 @@ Deno.test("checkZones() applies only to plain, distinct accesses", () => {
   assertEquals(checkZones(casRegister(0), [cas]).kind, "inapplicable");
 });
 
-Deno.test("a history written as NDJSON reads back the same", () => {
+Deno.test("a history round-trips through NDJSON", () => {
   const random = randomFrom(seed + 2);
   for (const shape of Object.values(SHAPES)) {
     const history = randomHistory(shape, random, 10);
@@ -259,7 +259,7 @@ Deno.test("a history written as NDJSON reads back the same", () => {
   }
 });
 
-Deno.test("kvTxn(): changes of single keys may share a revision, of one key or with a transaction never", () => {
+Deno.test("kvTxn() lets only single-key writes to different keys share a revision", () => {
   const put = (key: string, revision: number, at: number) => ({
     process: at,
     call: at,

@@ -16,7 +16,7 @@ function verdictOf(text: string, model = "register") {
   return check(parseHistory(text).operations, modelNamed({ name: model })).verdict;
 }
 
-Deno.test("a read of a neighbour of a large value is illegal", () => {
+Deno.test("reading a large value that differs from the written one in its last digit is illegal", () => {
   const history = (seen: string) =>
     `{"process":1,"type":"invoke","f":"write","value":9007199254740992}
 {"process":1,"type":"ok"}
@@ -48,7 +48,7 @@ Deno.test("operations with times in nanoseconds keep their order", () => {
   assertThrows(() => parseHistory(backwards), HistoryError, "line 3: returns at");
 });
 
-Deno.test("processes and sequences that differ in the last digit are different", () => {
+Deno.test("large process IDs and sequence numbers that differ in the last digit stay distinct", () => {
   const text =
     `{"sequence":9007199254740992,"process":9007199254740992,"type":"invoke","f":"write","value":1}
 {"sequence":9007199254740993,"process":9007199254740993,"type":"invoke","f":"read"}
@@ -58,17 +58,17 @@ Deno.test("processes and sequences that differ in the last digit are different",
   assertThrows(
     () => parseHistory(text.replace("740995", "740994")),
     HistoryError,
-    'line 4: "sequence" must grow',
+    'line 4: "sequence" must increase',
   );
 });
 
-Deno.test("a revision that no number holds is refused by name", () => {
+Deno.test("a revision above 2^53 is rejected with an error that names the field", () => {
   const text = `{"process":1,"type":"invoke","f":"put","key":"a","value":1}
 {"process":1,"type":"ok","output":{"status":201,"revision":9007199254740993}}`;
   assertThrows(() => verdictOf(text, "kv"), HistoryError, '"revision" must be a number below 2^53');
 });
 
-Deno.test("transactions keep large values, keys and times apart", () => {
+Deno.test("large values and times stay distinct in transactional histories", () => {
   const judge = (text: string) => {
     const reader = new TransactionReader("rw-register");
     reader.push(new TextEncoder().encode(text));
@@ -89,7 +89,7 @@ Deno.test("transactions keep large values, keys and times apart", () => {
   assertEquals(judge(timed("1700000000000000002")).verdict, "legal");
 });
 
-Deno.test("exactNumber() gives one result for each number, whatever its spelling", () => {
+Deno.test("exactNumber() returns the same result for every spelling of a number", () => {
   for (
     const [literals, value] of [
       [["0", "-0", "0.000", "0e9"], 0],
@@ -104,7 +104,7 @@ Deno.test("exactNumber() gives one result for each number, whatever its spelling
   ) for (const literal of literals) assertEquals(exactNumber(literal), value, literal);
 });
 
-Deno.test("parseJson() changes nothing inside strings and accepts nothing that is no JSON", () => {
+Deno.test("parseJson() leaves strings unchanged and rejects invalid JSON", () => {
   const text = String
     .raw`{"a \" 12345678901234567890":"12345678901234567890\\","b":[1e3,12345678901234567890]}`;
   assertEquals(parseJson(text), {

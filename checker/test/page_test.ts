@@ -62,7 +62,7 @@ Deno.test({
       async (page) => {
         assertStringIncludes(await page.textContent("h1") ?? "", "Not linearizable");
         assertStringIncludes(await page.textContent("h1") ?? "", "stale </script> read");
-        assertStringIncludes(await page.textContent(".why") ?? "", "can't be placed");
+        assertStringIncludes(await page.textContent(".why") ?? "", "cannot be linearized");
         assertStringIncludes(await page.textContent("table") ?? "", 'write("<b>&")');
         const evaluate = page.evaluate.bind(page) as (
           code: string,
@@ -72,9 +72,9 @@ Deno.test({
           await page.locator("#chart").hover({ position: place });
           return await page.textContent("#tip") ?? "";
         };
-        assertStringIncludes(await hover(0), 'state after it: "<b>&"');
+        assertStringIncludes(await hover(0), 'resulting state: "<b>&"');
         assertStringIncludes(await hover(1), "outcome unknown");
-        assertStringIncludes(await hover(2), "can't be placed");
+        assertStringIncludes(await hover(2), "cannot be linearized");
         await page.fill("#search", "read");
         assertEquals(await page.textContent("#hits"), "1 found");
         await page.emulateMedia({ media: "print" });
@@ -99,7 +99,7 @@ Deno.test({
   },
 });
 
-Deno.test("the page of a large set tells states in a few words each", () => {
+Deno.test("renderPage() abbreviates the states of a large set", () => {
   const history = Array.from({ length: 5_000 }, (_, i) => ({
     process: 0,
     call: 2 * i,

@@ -16,10 +16,10 @@ async function* sources(folder: URL): AsyncGenerator<URL> {
   }
 }
 
-Deno.test("nothing but the command line touches Deno or imports from outside the package", async () => {
+Deno.test("only the CLI and tests use Deno APIs or import from outside the package", async () => {
   for await (const file of sources(root)) {
     const text = await Deno.readTextFile(file);
-    assert(!/\bDeno\./.test(text), `${file.pathname} touches Deno`);
+    assert(!/\bDeno\./.test(text), `${file.pathname} uses a Deno API`);
     for (const [, path] of text.matchAll(/^(?:import|export)[^;]*? from "([^"]+)"/gm)) {
       const target = new URL(path!, file);
       assert(path!.startsWith("."), `${file.pathname} imports ${path}`);

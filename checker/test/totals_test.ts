@@ -30,29 +30,35 @@ function judge(text: string, model: string): string {
   return `${verdict} ${counterexample?.explanation ?? ""}`;
 }
 
-Deno.test("bank: each read shows the whole sum and no debt", () => {
+Deno.test("bank: every read must show the expected total and no negative balance", () => {
   const transfer = "0 transfer {:from 0 :to 1 :amount 5} -> {:from 0 :to 1 :amount 5}";
   const read = (a: number, b: number) => [`1 read nil -> {0 ${a}, 1 ${b}}`];
   assertEquals(judge(edn(read(10, 0), [transfer], read(5, 5)), "bank"), "linearizable ");
   const torn = edn(read(10, 0), [transfer], read(5, 0));
-  assertStringIncludes(judge(torn, "bank"), "but 5 is not the 10 that there are");
-  assertStringIncludes(judge(edn(read(10, 0)), "bank(init=20)"), "but 10 is not the 20");
-  assertStringIncludes(judge(edn(read(10, 0), read(12, -2)), "bank"), "but account 1 holds -2");
+  assertStringIncludes(judge(torn, "bank"), "but the total is 5 instead of 10");
+  assertStringIncludes(
+    judge(edn(read(10, 0)), "bank(init=20)"),
+    "but the total is 10 instead of 20",
+  );
+  assertStringIncludes(
+    judge(edn(read(10, 0), read(12, -2)), "bank"),
+    "but account 1 has balance -2",
+  );
 });
 
-Deno.test("counter: each read lies within what may have been added", () => {
+Deno.test("counter: every read must lie between the acknowledged and the attempted sum", () => {
   const add = (process: number, n: number, end = `${n}`) => `${process} add ${n} -> ${end}`;
   const read = (value: number) => `9 read nil -> ${value}`;
   const within = edn([add(0, 1), read(0)], [add(0, 2, "?")], [read(3)], [add(1, -1), read(0)]);
   assertEquals(judge(within, "counter"), "linearizable ");
-  assertStringIncludes(judge(edn([add(0, 1)], [read(0)]), "counter"), "but it was 1");
+  assertStringIncludes(judge(edn([add(0, 1)], [read(0)]), "counter"), "but the counter was 1");
   assertStringIncludes(
     judge(edn([add(0, 5, "?")], [add(1, 1), read(7)]), "counter"),
-    "but it was between 0 and 6",
+    "but the counter was between 0 and 6",
   );
 });
 
-Deno.test("total-queue: nothing is lost once it was drained, and nothing invented", () => {
+Deno.test("total-queue: lost and unexpected elements are reported after a drain", () => {
   const put = edn(["0 enqueue 1 -> 1", "1 enqueue 2 -> 2", "2 enqueue 3 -> ?"], [
     "0 dequeue nil -> 2",
   ]);
@@ -61,11 +67,11 @@ Deno.test("total-queue: nothing is lost once it was drained, and nothing invente
   assertEquals(judge(put, "total-queue"), "linearizable ");
   assertEquals(drained("[1]"), "linearizable ");
   assertEquals(drained("[3 1]"), "linearizable ");
-  assertStringIncludes(drained("[]"), "enqueue(1), but it never came out");
-  assertStringIncludes(drained("[1 4]"), "but nobody enqueued 4");
+  assertStringIncludes(drained("[]"), "enqueue(1), but it was never dequeued");
+  assertStringIncludes(drained("[1 4]"), "but 4 was never enqueued");
 });
 
-Deno.test("long fork: reads that saw two writes in different orders", () => {
+Deno.test("long fork: reads that see two writes in different orders violate snapshot isolation", () => {
   const text = edn(["0 write [[:w 1 1]] -> [[:w 1 1]]", "1 write [[:w 2 1]] -> [[:w 2 1]]"], [
     "2 read [[:r 1 nil] [:r 2 nil]] -> [[:r 1 1] [:r 2 nil]]",
     "3 read [[:r 1 nil] [:r 2 nil]] -> [[:r 1 nil] [:r 2 1]]",

@@ -80,10 +80,10 @@ Deno.test("read skew rules out what snapshot isolation implies, but not cursor s
     ] as const
   ) assert(out.has(model), model);
   assert(!out.has("cursor-stability"));
-  assert(!out.has("repeatable-read"), "over predicates it allows read skew");
+  assert(!out.has("repeatable-read"), "repeatable read allows read skew on predicates");
 });
 
-Deno.test("strongestOf() leaves out what another model implies", () => {
+Deno.test("strongestOf() omits models that another model implies", () => {
   const models = new Set<ConsistencyModel>([
     "read-committed",
     "repeatable-read",
@@ -93,7 +93,7 @@ Deno.test("strongestOf() leaves out what another model implies", () => {
   assertEquals(strongestOf(new Set(CONSISTENCY_MODELS)), ["strict-serializable"]);
 });
 
-Deno.test("models go by their other names and know whether time counts", () => {
+Deno.test("models resolve by alias and report the time order that they require", () => {
   assertEquals(consistencyNamed("strong-serializable"), "strict-serializable");
   assertEquals(consistencyNamed("PL-2.99"), "repeatable-read");
   assertEquals(consistencyNamed("toString"), undefined);

@@ -167,7 +167,7 @@ function compare(
   }
   for (const { type, cycle } of verdict.anomalies) {
     if (cycle === undefined) continue;
-    assert(expected.has(type), `${name}: ${type} is not there`);
+    assert(expected.has(type), `${name}: the reference has no ${type}`);
     cycle.forEach(({ to }, i) => assertEquals(to, cycle[(i + 1) % cycle.length]!.from, name));
   }
 }
@@ -177,7 +177,7 @@ const ORDERS = [["serializable", "none"], ["strong-session-serializable", "proce
   "realtime",
 ]] as const;
 
-Deno.test("list-append: random histories rule out what the reference says", () => {
+Deno.test("list-append: the checker agrees with the reference on random histories", () => {
   const random = randomFrom(SEED);
   const draw = (limit: number) => Math.floor(random() * limit);
   for (let round = 0; round < HISTORIES; round++) {
@@ -326,7 +326,7 @@ function versionOrder(
   return (from, to) => taken[values.indexOf(from)]?.[values.indexOf(to)] ?? false;
 }
 
-Deno.test("rw-register: random histories rule out what the reference says", () => {
+Deno.test("rw-register: the checker agrees with the reference on random histories", () => {
   const random = randomFrom(SEED ^ 0x5eed);
   const draw = (limit: number) => Math.floor(random() * limit);
   for (let round = 0; round < HISTORIES; round++) {

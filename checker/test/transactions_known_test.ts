@@ -78,147 +78,200 @@ const together = (...texts: string[]): History => (model) => {
 };
 
 const LISTS: readonly (readonly [string, History, Expected])[] = [
-  ["two writers in two orders", ended("x+1 y+1", "x+2 y+2", "x=1,2 y=2,1"), {
+  ["writes to two keys in opposite orders are G0", ended("x+1 y+1", "x+2 y+2", "x=1,2 y=2,1"), {
     "read-uncommitted": "illegal: G0; not read-uncommitted",
   }],
-  ["a read of a failed append", ended("fail: x+1", "x=1"), {
+  ["reading a failed append is G1a", ended("fail: x+1", "x=1"), {
     "read-uncommitted": "unknown: ; not read-committed",
     "read-committed": "illegal: G1a; not read-committed",
     "repeatable-read": "illegal: G1a; not read-committed",
   }],
-  ["a read between two appends of a transaction", inTurn("x+1 x+2", "x=1"), {
+  ["reading an intermediate append is G1b", inTurn("x+1 x+2", "x=1"), {
     "read-committed": "illegal: G1b; not read-committed",
     "strict-serializable": "illegal: G1b, G-single-item; not read-committed",
   }],
-  ["information in a circle", ended("x+1 y=1", "x+2 y+1", "x=1,2 y=1"), {
+  ["circular information flow is G1c", ended("x+1 y=1", "x+2 y+1", "x=1,2 y=1"), {
     "read-uncommitted": "legal: ; not read-committed",
     "read-committed": "illegal: G1c; not read-committed",
   }],
-  ["a read that missed one write and saw another", ended("x+1 y+1", "x+2 y=", "x=1,2"), {
-    "read-committed": "legal: ; not consistent-view, repeatable-read",
-    "serializable": "illegal: G-single-item; not consistent-view, repeatable-read",
-  }],
-  ["the same, seen by the reader alone", inTurn("x+1 y+1", "x=1 y="), {
+  [
+    "seeing one write of a transaction but missing another is G-single",
+    ended("x+1 y+1", "x+2 y=", "x=1,2"),
+    {
+      "read-committed": "legal: ; not consistent-view, repeatable-read",
+      "serializable": "illegal: G-single-item; not consistent-view, repeatable-read",
+    },
+  ],
+  ["read skew within a read-only transaction is G-single", inTurn("x+1 y+1", "x=1 y="), {
     "repeatable-read": "illegal: G-single-item; not consistent-view, repeatable-read",
   }],
-  ["write skew", ended("x+1 y=", "y+1 x="), {
+  ["write skew is G2-item", ended("x+1 y=", "y+1 x="), {
     "read-committed": "legal: ; not repeatable-read",
     "snapshot-isolation": "legal: ; not repeatable-read",
     "repeatable-read": "illegal: G2-item; not repeatable-read",
     "serializable": "illegal: G2-item; not repeatable-read",
   }],
-  ["a stale read by another process", inTurn(0, "x+1", 1, "x+2", 2, "x=1", 3, "x=1,2"), {
-    "serializable": "legal: ; not ",
-    "strict-serializable": "illegal: G-single-item-realtime; not strong-snapshot-isolation",
-  }],
-  ["a stale read by the same process", inTurn(0, "x+1", 1, "x+2", "x=1", 2, "x=1,2"), {
-    "serializable": "legal: ; not ",
-    "strong-session-snapshot-isolation":
-      "illegal: G-single-item-process; not strong-session-snapshot-isolation",
-  }],
-  ["two stale reads around a process", inTurn(0, "x= z=1", 1, "x+1", "z=", 2, "z+1"), {
-    "serializable": "legal: ; not ",
-    "strong-session-snapshot-isolation":
-      "illegal: G-nonadjacent-item-process; not strong-session-snapshot-isolation",
-  }],
-  ["information back to an earlier transaction", inTurn(1, "x=1 y+1", 2, "y=1", "x+1"), {
-    "strong-session-snapshot-isolation": "illegal: G1c-process; not strong-session-read-committed",
-  }],
-  ["reads that contradict each other", ended("x+1 y=1", "x+2", "x+3 y+1", "x=1,3", "x=1,2,3"), {
-    "read-committed": "illegal: incompatible-order, G1c; not read-committed",
-  }],
-  ["an append on top of a failed one", ended("fail: x+1", "x+2", "x=1,2"), {
+  [
+    "a stale read by another process violates only real-time order",
+    inTurn(0, "x+1", 1, "x+2", 2, "x=1", 3, "x=1,2"),
+    {
+      "serializable": "legal: ; not ",
+      "strict-serializable": "illegal: G-single-item-realtime; not strong-snapshot-isolation",
+    },
+  ],
+  [
+    "a stale read by the same process violates session order",
+    inTurn(0, "x+1", 1, "x+2", "x=1", 2, "x=1,2"),
+    {
+      "serializable": "legal: ; not ",
+      "strong-session-snapshot-isolation":
+        "illegal: G-single-item-process; not strong-session-snapshot-isolation",
+    },
+  ],
+  [
+    "two stale reads linked by process order are G-nonadjacent",
+    inTurn(0, "x= z=1", 1, "x+1", "z=", 2, "z+1"),
+    {
+      "serializable": "legal: ; not ",
+      "strong-session-snapshot-isolation":
+        "illegal: G-nonadjacent-item-process; not strong-session-snapshot-isolation",
+    },
+  ],
+  [
+    "information flow to an earlier transaction of the same process is G1c-process",
+    inTurn(1, "x=1 y+1", 2, "y=1", "x+1"),
+    {
+      "strong-session-snapshot-isolation":
+        "illegal: G1c-process; not strong-session-read-committed",
+    },
+  ],
+  [
+    "reads that are not prefixes of each other are an incompatible order",
+    ended("x+1 y=1", "x+2", "x+3 y+1", "x=1,3", "x=1,2,3"),
+    {
+      "read-committed": "illegal: incompatible-order, G1c; not read-committed",
+    },
+  ],
+  ["an append after a failed append is a dirty update", ended("fail: x+1", "x+2", "x=1,2"), {
     "read-committed": "illegal: G1a, dirty-update; not read-committed",
   }],
   [
-    "the same with one of unknown outcome between",
+    "a dirty update is found across an append of unknown outcome",
     ended("fail: x+1", "info: x+2", "x+3", "x=1,2,3"),
     {
       "read-committed": "illegal: G1a, dirty-update; not read-committed",
     },
   ],
-  ["an element that is there twice", ended("x+1 y=1", "x+2 y+1", "x=1,2,1"), {
+  ["a duplicate element is reported", ended("x+1 y=1", "x+2 y+1", "x=1,2,1"), {
     "read-committed": "illegal: duplicate-elements, G1c; not read-uncommitted",
   }],
-  ["a read that contradicts its own transaction", ended("x+1 x+2 x+4", "x+3 x=1,2,3,4"), {
-    "serializable": "illegal: G0, internal; not read-uncommitted",
-  }],
   [
-    "appends that nobody saw come last",
+    "a read that contradicts its own transaction is an internal anomaly",
+    ended("x+1 x+2 x+4", "x+3 x=1,2,3,4"),
+    {
+      "serializable": "illegal: G0, internal; not read-uncommitted",
+    },
+  ],
+  [
+    "unobserved appends are ordered after observed ones",
     together("x+1 y+1", "x+2 y+2", "x+3 y+3", "x=1,2", "y=2"),
     { "serializable": "illegal: G0, G-single-item; not read-uncommitted" },
   ],
-  ["a long fork", inTurn("x+1", "x=1 y=", "y+1", "y=1 x="), {
+  ["a long fork is G-nonadjacent", inTurn("x+1", "x=1 y=", "y+1", "y=1 x="), {
     "strict-serializable": "illegal: G-nonadjacent-item; not repeatable-read, snapshot-isolation",
   }],
   [
-    "missed writes that lead in two directions are no cycle",
+    "a cycle with adjacent anti-dependencies in serial order satisfies snapshot isolation",
     inTurn("x=5 y+1", "y= z+2", "z= t+3", "t=3 u+4", "u= x+5"),
     { "snapshot-isolation": "legal: ; not " },
   ],
-  ["a lost update", inTurn("x+0", "x=0 x+1", "x=0 x+2"), {
-    "strict-serializable": "illegal: lost-update, G2-item; not cursor-stability, update-atomic",
-  }],
-  ["one transaction may append twice to what it read", inTurn("x= x+1 x+2", "x=1,2"), {
+  [
+    "two appends after reading the same version are a lost update",
+    inTurn("x+0", "x=0 x+1", "x=0 x+2"),
+    {
+      "strict-serializable": "illegal: lost-update, G2-item; not cursor-stability, update-atomic",
+    },
+  ],
+  ["two appends by one transaction are not a lost update", inTurn("x= x+1 x+2", "x=1,2"), {
     "strict-serializable": "legal: ; not ",
   }],
-  ["a read of what the transaction appends only then", inTurn("x=1 x+1"), {
+  ["reading the transaction's own later append is a future read", inTurn("x=1 x+1"), {
     "read-committed": "illegal: future-read; not read-committed",
   }],
-  ["an unknown outcome saw nothing", ended("info: x+2 y=", "x+1 y+1", "x=1,2 y=1"), {
-    "serializable": "legal: ; not ",
-  }],
+  [
+    "an empty read in a transaction of unknown outcome is ignored",
+    ended("info: x+2 y=", "x+1 y+1", "x=1,2 y=1"),
+    {
+      "serializable": "legal: ; not ",
+    },
+  ],
 ];
 
 const REGISTERS: readonly (readonly [string, History, readonly VersionOrder[], Expected])[] = [
-  ["a circle of reads", ended("x:=1 y=1", "y:=1 x=1"), [], {
+  ["transactions that read each other's writes are G1c", ended("x:=1 y=1", "y:=1 x=1"), [], {
     "read-uncommitted": "legal: ; not read-committed",
     "serializable": "illegal: G1c; not read-committed",
   }],
-  ["blind writes show nothing", ended("x:=1 y:=2", "x:=2 y:=1"), [], {
+  ["blind writes alone give an unknown verdict", ended("x:=1 y:=2", "x:=2 y:=1"), [], {
     "serializable": "unknown: ; not ",
   }],
   [
-    "writes in two orders, if processes see keys in order",
+    "writes in opposite orders are G0 under sequential-keys",
     inTurn(0, "x:=1 y:=2", 1, "x:=2 y:=1", 0, "x=2", 1, "y=2"),
     ["sequential-keys"],
     { "read-uncommitted": "illegal: G0; not read-uncommitted" },
   ],
-  ["a read of a failed write", ended("x=1", "fail: x:=1"), [], {
+  ["reading a failed write is G1a", ended("x=1", "fail: x:=1"), [], {
     "read-committed": "illegal: G1a; not read-committed",
   }],
-  ["a read between two writes of a transaction", ended("x:=1 x:=2", "x=1"), [], {
+  ["reading an intermediate write is G1b", ended("x:=1 x:=2", "x=1"), [], {
     "repeatable-read": "illegal: G1b; not read-committed",
   }],
-  ["two reads that differ", ended("x=1 x=2"), [], {
+  ["two different reads of one key are an internal anomaly", ended("x=1 x=2"), [], {
     "serializable": "illegal: internal; not read-atomic",
   }],
-  ["null comes before everything", together("x= y=1", "y:=1 x:=2"), [], {
+  ["null precedes every other version", together("x= y=1", "y:=1 x:=2"), [], {
     "serializable": "illegal: G-single-item; not consistent-view, repeatable-read",
   }],
-  ["order unknown, or implied", ended("y=1 x:=1 y:=2", "x=1 y=1"), [], {
+  ["a version order applies only to models that imply it", ended("y=1 x:=1 y:=2", "x=1 y=1"), [], {
     "repeatable-read": "legal: ; not ",
     "serializable": "illegal: G-single-item; not snapshot-isolation",
   }],
-  ["a stale read", inTurn("x:=1", "x:=2", "x=2", "x=1"), [], {
-    "read-committed": "legal: ; not ",
-    "serializable": "legal: ; not ",
-    "strict-serializable": "illegal: cyclic-versions; not strong-session-snapshot-isolation",
-  }],
-  ["order from reads before writes", ended("y=1 x:=1 y:=2", "x=1 y=1"), ["writes-follow-reads"], {
+  [
+    "a stale read violates strict serializability but not serializability",
+    inTurn("x:=1", "x:=2", "x=2", "x=1"),
+    [],
+    {
+      "read-committed": "legal: ; not ",
+      "serializable": "legal: ; not ",
+      "strict-serializable": "illegal: cyclic-versions; not strong-session-snapshot-isolation",
+    },
+  ],
+  ["writes-follow-reads reveals G-single", ended("y=1 x:=1 y:=2", "x=1 y=1"), [
+    "writes-follow-reads",
+  ], {
     "serializable": "illegal: G-single-item; not consistent-view, repeatable-read",
   }],
-  ["a value that came back", inTurn("x:=1", "x:=2", "x=1"), ["sequential-keys"], {
+  ["a value that reappears is cyclic under sequential-keys", inTurn("x:=1", "x:=2", "x=1"), [
+    "sequential-keys",
+  ], {
     "strict-serializable": "illegal: cyclic-versions; not read-uncommitted",
   }],
-  ["a value that came back, by time", inTurn("x:=1", "x=2", "x=1"), ["linearizable-keys"], {
+  ["a value that reappears is cyclic under linearizable-keys", inTurn("x:=1", "x=2", "x=1"), [
+    "linearizable-keys",
+  ], {
     "strict-serializable": "illegal: cyclic-versions; not read-uncommitted",
-  }],
-  ["a lost update", inTurn(0, "x=0 x:=1", 1, "x=0 x:=2"), [], {
-    "strict-serializable": "illegal: lost-update; not cursor-stability, update-atomic",
   }],
   [
-    "orders that contradict each other",
+    "two writes after reading the same version are a lost update",
+    inTurn(0, "x=0 x:=1", 1, "x=0 x:=2"),
+    [],
+    {
+      "strict-serializable": "illegal: lost-update; not cursor-stability, update-atomic",
+    },
+  ],
+  [
+    "contradictory version orders are cyclic",
     inTurn("x=1", "x=", "x=4 x:=3", "x:=4"),
     ["writes-follow-reads", "linearizable-keys"],
     { "strict-serializable": "illegal: cyclic-versions, G1c-realtime; not read-uncommitted" },
@@ -250,7 +303,7 @@ for (const [name, history, versionOrders, expected] of REGISTERS) {
   });
 }
 
-Deno.test("an end that tells other steps than its call is an error of its line", () => {
+Deno.test("a completion whose steps differ from its invocation is an error that reports its line", () => {
   const told = (model: "list-append" | "rw-register", called: Step[], ended: Step[]) => {
     const events: TransactionEvent[] = [
       { process: 0, type: "invoke", value: called, line: 1 },
@@ -271,7 +324,7 @@ Deno.test("an end that tells other steps than its call is an error of its line",
   assertMatch(told("list-append", [["append", "x", 1]], [["r", "x", [1]]]), /^line 2: /);
 });
 
-Deno.test("list-append: the only read skew is found in a crowd of write skews, however long it is", () => {
+Deno.test("list-append: a single long G-single cycle is found among many write skews", () => {
   const length = 120;
   const crowd = 12;
   const called = (steps: Step[]): TransactionEvent[] => [

@@ -56,14 +56,14 @@ function edn(value: unknown): string {
 const json = EVENTS.map((event) => JSON.stringify(event));
 const keywords = EVENTS.map(edn);
 const FILES = {
-  "a JSON event a line": json.join("\n"),
+  "NDJSON events": json.join("\n"),
   "a JSON array": `[${json.join(",\n")}]\n`,
-  "a JSON array over many lines": JSON.stringify(EVENTS, null, 2),
+  "a pretty-printed JSON array": JSON.stringify(EVENTS, null, 2),
   "EDN maps": keywords.join("\n"),
   "an EDN vector": `; a comment with a "\n[${keywords.join("\n")}]`,
   "EDN records": keywords.map((text) => `#jepsen.history.Op${text}`).join("\r\n"),
   "EDN with a form commented out": `${keywords[0]} #_{:type :ok} ${keywords.slice(1).join("\n")}`,
-  "invocations and outputs": EVENTS.map(({ type, process, f, value, index }) =>
+  "events with input and output fields": EVENTS.map(({ type, process, f, value, index }) =>
     JSON.stringify(
       type === "invoke"
         ? { process, type, input: { f, value }, index }
@@ -73,7 +73,7 @@ const FILES = {
 };
 
 for (const [name, text] of Object.entries(FILES)) {
-  Deno.test(`TransactionReader reads ${name}, in any pieces`, () => {
+  Deno.test(`TransactionReader reads ${name} with any chunk size`, () => {
     const expected = tell(recordOf(EVENTS, "list-append"));
     assertEquals(expected.length, 4);
     for (const piece of [Infinity, 1, 2, 7, 64]) {
@@ -82,7 +82,7 @@ for (const [name, text] of Object.entries(FILES)) {
   });
 }
 
-Deno.test("TransactionReader reads whole operations", () => {
+Deno.test("TransactionReader reads complete operations", () => {
   const record = read(
     [
       { process: 1, call: 0, return: 4, input: { f: "txn", value: [["w", "x", 1]] } },
@@ -104,7 +104,7 @@ Deno.test("TransactionReader reads whole operations", () => {
   ]);
 });
 
-Deno.test("TransactionReader names the line of what it can't read", () => {
+Deno.test("TransactionReader reports the line of malformed input", () => {
   const fails = (text: string, message: string, model?: TransactionModel) =>
     assertThrows(() => read(text, model), HistoryError, message);
   const good = '{"type":"ok","process":1,"value":[["append","x",1]]}\n';
@@ -112,16 +112,19 @@ Deno.test("TransactionReader names the line of what it can't read", () => {
   fails("[]", "the history is empty");
   fails(`${good}\n${good.slice(0, 20)}`, "line 3: the file ends inside an event");
   fails(`${good}{"type":"ok","process":}`, "line 2: not JSON");
-  fails(`${good}x`, 'line 2: expected an event, a map: got "x"');
+  fails(`${good}x`, 'line 2: expected an event map: got "x"');
   fails(`[${good}`, 'the file ends before the "]"');
-  fails(`[${good}] 1`, "line 2: something follows");
+  fails(`[${good}] 1`, "line 2: unexpected text after");
   fails(`${good}{"type":"okay","process":1}`, 'line 2: "type" must be');
-  fails(`${good}{"type":"ok","value":[["add","x",1]]}`, 'line 2: list-append knows steps "append"');
-  fails(good, 'line 1: rw-register knows steps "w"', "rw-register");
+  fails(
+    `${good}{"type":"ok","value":[["add","x",1]]}`,
+    'line 2: list-append supports only the steps "append"',
+  );
+  fails(good, 'line 1: rw-register supports only the steps "w"', "rw-register");
   fails(
     `${good}{"type":"ok","value":[["r","x",1]]}`,
-    "line 2: a key of list-append reads as a list",
+    "line 2: a list-append read must return a list",
   );
-  fails(`${good}{"type":"ok","value":7}`, "line 2: a transaction's value is a list of steps");
-  fails(`${good}{"type":"ok","value":["r"]}`, "line 2: a step is [f, key, value]");
+  fails(`${good}{"type":"ok","value":7}`, "line 2: a transaction's value must be a list of steps");
+  fails(`${good}{"type":"ok","value":["r"]}`, "line 2: a step must be [f, key, value]");
 });

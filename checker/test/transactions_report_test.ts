@@ -12,7 +12,7 @@ const SKEW: TransactionEvent[] = [
   { process: 2, type: "ok", value: [["append", "y", 2], ["r", "<x>", []]] },
 ];
 
-Deno.test("a cycle is told as steps from each transaction to the next", () => {
+Deno.test("a cycle is reported as a dependency from each transaction to the next", () => {
   const { anomalies } = checkTransactions(SKEW, { model: "list-append" });
   assertEquals(anomalies.length, 1);
   const [{ cycle, transactions, smallest }] = anomalies as [(typeof anomalies)[number]];
@@ -44,16 +44,16 @@ Deno.test("a cycle is told as steps from each transaction to the next", () => {
   ]);
 });
 
-Deno.test("the command's text says what is ruled out and what is left", () => {
+Deno.test("the text report lists the models that are ruled out and those that remain", () => {
   const text = reportTransactions("h.edn", checkTransactions(SKEW, { model: "list-append" }));
   assertStringIncludes(text, "h.edn: illegal, not strict-serializable (2 transactions");
   assertStringIncludes(text, "Found: G2-item (1)");
   assertStringIncludes(text, "Ruled out: repeatable-read, and everything stronger");
-  assertStringIncludes(text, "Strongest that nothing speaks against: strong-snapshot-isolation");
+  assertStringIncludes(text, "Strongest models not ruled out: strong-snapshot-isolation");
   assertStringIncludes(text, 'T2  append 2 to y · read "<x>" = []  (process 2, index 3)');
 });
 
-Deno.test("the page shows each anomaly with its picture, and nothing of the history as markup", () => {
+Deno.test("the HTML report draws each anomaly and escapes text from the history", () => {
   const page = renderTransactionsPage(checkTransactions(SKEW, { model: "list-append" }), "a <b>");
   assertStringIncludes(page, "Not strict-serializable");
   assertStringIncludes(page, "a &lt;b>");

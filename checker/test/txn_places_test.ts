@@ -28,7 +28,7 @@ const txn = (...keys: string[]) => ({
 });
 const found = (value: number, revision: number) => ({ output: { status: 200, value, revision } });
 
-Deno.test("a write of unknown outcome explains what is read in its key's partition", () => {
+Deno.test("a write of unknown outcome is assigned to the partition of its key", () => {
   const history = historyOf(
     [put("a", 1), { partition: 3, output: { status: 201, revision: 1 } }],
     [put("a", 2), {}],
@@ -38,7 +38,7 @@ Deno.test("a write of unknown outcome explains what is read in its key's partiti
   assertEquals(checkApplied(history, kvTxn()).verdict, "linearizable");
 });
 
-Deno.test("a transaction of unknown outcome ties its keys to one partition", () => {
+Deno.test("a transaction of unknown outcome puts all its keys in one partition", () => {
   const history = historyOf(
     [put("a", 1), { partition: 3, output: { status: 201, revision: 1 } }],
     [txn("a", "b"), {}],
@@ -51,7 +51,7 @@ Deno.test("a transaction of unknown outcome ties its keys to one partition", () 
   assertEquals(verdict.partitions.length, 1);
 });
 
-Deno.test("keys that no answer placed are apart from the others, whose revisions are not theirs", () => {
+Deno.test("keys with no recorded partition get a separate partition and revision sequence", () => {
   const history = historyOf(
     [put("a", 1), { partition: 3, output: { status: 201, revision: 5 } }],
     [put("z", 1), {}],
@@ -62,13 +62,13 @@ Deno.test("keys that no answer placed are apart from the others, whose revisions
   assertEquals(verdict.partitions.length, 2);
 });
 
-Deno.test("where it can't be told to which partition an operation belongs, the history is refused", () => {
+Deno.test("a history is rejected if an operation's partition cannot be inferred", () => {
   const range = { f: "txn", then: [{ kind: "deleteRange", start: "a", end: "b" }] };
   const placed = [put("a", 1), { partition: 3, output: { status: 201, revision: 1 } }] as const;
   assertThrows(
     () => check(historyOf(placed, [range, {}]), kvTxn()),
     HistoryError,
-    "it names no key",
+    "it has no key",
   );
   const elsewhere = [put("a", 2), { partition: 4, output: { status: 200, revision: 1 } }] as const;
   assertThrows(

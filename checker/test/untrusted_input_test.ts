@@ -48,7 +48,7 @@ Deno.test("verdicts and errors escape the control characters of a history", asyn
   }
 });
 
-Deno.test("deep nesting is exit 64 with its line, in every notation", async () => {
+Deno.test("deep nesting exits with code 64 and reports its line, in every notation", async () => {
   const event = `{"process":1,"type":"invoke","f":"write","value":${nested(100_000)}}`;
   const edn = (value: string) => `{:process 1 :type :invoke :f :write :value ${value}}`;
   const histories = [

@@ -36,7 +36,7 @@ const op = (
   ...(applied === undefined ? {} : { applied }),
 });
 
-Deno.test("all recorded histories get their verdicts", async () => {
+Deno.test("all recorded histories get their expected verdicts", async () => {
   try {
     Deno.statSync(new URL("verdicts.tsv", defaultDataFolder()));
   } catch {
@@ -49,7 +49,7 @@ Deno.test("all recorded histories get their verdicts", async () => {
   assert(passed > 0);
 });
 
-Deno.test("a stale read is explained by what the register held", () => {
+Deno.test("the counterexample for a stale read reports the register's value", () => {
   const history = [
     op(1, 0, 1, { f: "write", value: 1 }),
     op(1, 2, 3, { f: "write", value: 2 }),
@@ -69,7 +69,7 @@ Deno.test("a stale read is explained by what the register held", () => {
   }
 });
 
-Deno.test("a read of what was overwritten is told in two operations, however much came before", () => {
+Deno.test("the counterexample for a stale read has two operations, however long the history", () => {
   const write = (model: string, i: number) =>
     model === "kv"
       ? [{ f: "put", key: "k", value: i }, { status: i === 0 ? 201 : 200, revision: i + 1 }]
@@ -93,7 +93,7 @@ Deno.test("a read of what was overwritten is told in two operations, however muc
   }
 });
 
-Deno.test("an operation of unknown outcome explains a read, or stays out of the order", () => {
+Deno.test("an operation of unknown outcome is linearized only if a read needs it", () => {
   const history = [op(1, 0, undefined, { f: "write", value: 1 }), op(2, 1, 2, { f: "read" }, 1)];
   const seen = check(history, casRegister(0));
   assertEquals([...seen.partitions[0]!.order], [0, 1]);
@@ -101,7 +101,7 @@ Deno.test("an operation of unknown outcome explains a read, or stays out of the 
   assertEquals([...unseen.partitions[0]!.order], [1]);
 });
 
-Deno.test("an unread unknown write is kept where a failed cas needs it", () => {
+Deno.test("an unread write of unknown outcome is retained if a failed CAS needs it", () => {
   const history = [
     op(1, 0, undefined, { f: "write", value: 7 }),
     { ...op(2, 1, 2, { f: "cas", value: [0, 1] }), failed: true },
@@ -109,7 +109,7 @@ Deno.test("an unread unknown write is kept where a failed cas needs it", () => {
   assertEquals(check(history, casRegister(0)).verdict, "linearizable");
 });
 
-Deno.test("an unread unknown put is kept where a 200, a 404 or a 412 needs it", () => {
+Deno.test("an unread write of unknown outcome is retained if a 200, 404 or 412 needs it", () => {
   const put = op(1, 0, undefined, { f: "put", key: "k", value: 1 });
   const replaced = op(2, 1, 2, { f: "put", key: "k", value: 2 }, { status: 200, revision: 9 });
   assertEquals(check([put, replaced], kv()).verdict, "linearizable");
@@ -127,7 +127,7 @@ Deno.test("an unread unknown put is kept where a 200, a 404 or a 412 needs it", 
   assertEquals(check([created, gone], kv()).verdict, "illegal");
 });
 
-Deno.test("witness first accepts an order only if it fits, and falls back otherwise", () => {
+Deno.test("the applied order is accepted if it is valid, and otherwise the search runs", () => {
   const put = (process: number, at: number, value: number, revision: number, applied: number) =>
     op(process, at, at + 1, { f: "put", key: "k", value }, {
       status: revision === 1 ? 201 : 200,
@@ -142,7 +142,7 @@ Deno.test("witness first accepts an order only if it fits, and falls back otherw
   assertEquals([verdict.verdict, verdict.partitions[0]!.method], ["linearizable", "search"]);
 });
 
-Deno.test("limits end in unknown, with a reason", () => {
+Deno.test("reaching the step, memory or time limit gives an unknown verdict with a reason", () => {
   const history = hardAndEasy().filter(({ input }) => (input as { key: string }).key === "hard");
   const model = modelNamed({ name: "append-kv" });
   const bySteps = check(history, model, { stepsMax: 10_000 });
@@ -175,7 +175,7 @@ function hardAndEasy(): Operation[] {
   return history;
 }
 
-Deno.test("an easy refutation is not hidden behind a hard partition", async () => {
+Deno.test("a hard partition does not hide a violation in an easy one", async () => {
   const model = modelNamed({ name: "append-kv" });
   const options = { stepsMax: 2_000_000, minimize: "none" } as const;
   assertEquals(check(hardAndEasy(), model, options).verdict, "illegal");
@@ -186,7 +186,7 @@ Deno.test("an easy refutation is not hidden behind a hard partition", async () =
   assertEquals(verdict, "illegal");
 });
 
-Deno.test("threads give the verdict that one thread gives", async () => {
+Deno.test("checkParallel() merges undecided partitions from several threads", async () => {
   const history = hardAndEasy().filter(({ input }) => (input as { key: string }).key === "hard");
   // Each of the two hard keys goes to a separate thread and runs out of steps.
   const two = [
@@ -203,7 +203,7 @@ Deno.test("threads give the verdict that one thread gives", async () => {
   assertStringIncludes(verdict.reason!, "2 of 2 partitions undecided: steps");
 });
 
-Deno.test("independence is found where the model declares none", () => {
+Deno.test("independent partitions are inferred if the model declares none", () => {
   const history = hardAndEasy().filter(({ input }) => (input as { key: string }).key === "easy");
   const other = history.slice(0, 3).map((operation) => ({
     ...operation,
@@ -237,7 +237,7 @@ Deno.test("non-deterministic models are checked over sets of states", () => {
   assertStringIncludes(counterexample!.explanation, "tails");
 });
 
-Deno.test("taking a read away keeps a linearizable history linearizable, for every model", () => {
+Deno.test("removing a read or a response keeps a history linearizable, for every model", () => {
   const seed = Number(Deno.env.get("PONTOON_TEST_SEED") ?? Math.floor(Math.random() * 2 ** 31));
   const random = randomFrom(seed);
   for (const [name, shape] of Object.entries(SHAPES)) {
@@ -263,14 +263,14 @@ Deno.test("taking a read away keeps a linearizable history linearizable, for eve
   }
 });
 
-Deno.test("describeOperation() names process and place", () => {
+Deno.test("describeOperation() includes the process and position", () => {
   assertEquals(
     describeOperation(register(), op(3, 4, 5, { f: "write", value: 1 })),
     "write(1) (process 3, called at 4)",
   );
 });
 
-Deno.test("rows of a counterexample name node, time and reason, as far as the history has them", () => {
+Deno.test("counterexample rows include the node and time when the history records them", () => {
   const events = [
     { process: 0, type: "invoke", f: "write", value: 1, node: "n1", timeMs: 200 },
     { process: 0, type: "ok", timeMs: 210 },
@@ -285,21 +285,21 @@ Deno.test("rows of a counterexample name node, time and reason, as far as the hi
     );
   };
   assertEquals(rows(events), [
-    "  write(1) (n1 at 0.200 s, line 1): answered 1.1 s before the impossible call",
-    "✗ read -> 0 (n2 at 1.310 s, line 3): impossible: by then it was 1",
+    "  write(1) (n1 at 0.200 s, line 1): returned 1.1 s before the impossible call",
+    "✗ read -> 0 (n2 at 1.310 s, line 3): impossible: the state was 1",
   ]);
   const jepsens = events.map(({ node: _, timeMs, ...event }) => ({ ...event, time: timeMs * 1e6 }));
   assertEquals(
     rows(jepsens)[1],
-    "✗ read -> 0 (process 1 at 1.310 s, line 3): impossible: by then it was 1",
+    "✗ read -> 0 (process 1 at 1.310 s, line 3): impossible: the state was 1",
   );
   assertEquals(rows(jepsens.map(({ time: _, ...event }) => event)), [
-    "  write(1) (process 0, line 1): answered before the impossible call",
-    "✗ read -> 0 (process 1, line 3): impossible: by then it was 1",
+    "  write(1) (process 0, line 1): returned before the impossible call",
+    "✗ read -> 0 (process 1, line 3): impossible: the state was 1",
   ]);
 });
 
-Deno.test("parseArguments() reads every option and refuses the rest", () => {
+Deno.test("parseArguments() parses valid options and rejects invalid ones", () => {
   const options = parseArguments(
     [
       "h.edn",
@@ -341,7 +341,7 @@ Deno.test("parseArguments() reads every option and refuses the rest", () => {
   }
 });
 
-Deno.test("the command's exit codes tell illegal histories from what could not be judged", async () => {
+Deno.test("exit codes distinguish illegal histories from unknown verdicts and errors", async () => {
   const folder = await Deno.makeTempDir();
   const main = new URL("../cli/main.ts", import.meta.url).pathname;
   const run = async (text: string, ...args: string[]) => {
@@ -374,7 +374,7 @@ Deno.test("the command's exit codes tell illegal histories from what could not b
     assertStringIncludes(bad.error, "line 2: not JSON");
     const nothing = await run('{"process":"nemesis","type":"info","f":"kill"}\n');
     assertEquals(nothing.code, 2);
-    assertStringIncludes(nothing.out, "no operation happened");
+    assertStringIncludes(nothing.out, "no operation took effect");
     // A failure to write the report must not look like a verdict.
     const failed = await run(write + read(1), "--html", "/dev/full");
     assertEquals(failed.code, 70, failed.error);
@@ -383,7 +383,7 @@ Deno.test("the command's exit codes tell illegal histories from what could not b
   }
 });
 
-Deno.test("the time limit holds where single steps are slow", () => {
+Deno.test("the time limit is enforced even if individual steps are slow", () => {
   let now = 0;
   const slow = register();
   const step = slow.step.bind(slow);
@@ -410,7 +410,7 @@ Deno.test("the time limit holds where single steps are slow", () => {
   assert(verdict.elapsedMs < 10_000, `${verdict.elapsedMs} ms`);
 });
 
-Deno.test("appends of unknown outcome are kept iff some get's text can be made up from them", () => {
+Deno.test("an append of unknown outcome is retained only if it can be part of a get result", () => {
   const model = appendKv();
   const get = (output: string) => ({
     process: 1,

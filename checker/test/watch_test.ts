@@ -22,11 +22,11 @@ const START = { revision: 0 };
 const kinds = (...args: Parameters<typeof checkWatch>) =>
   checkWatch(...args).map(({ kind }) => kind);
 
-Deno.test("checkWatch() accepts a whole stream", () => {
+Deno.test("checkWatch() accepts a complete stream", () => {
   assertEquals(kinds([{ after: START, events: EVENTS, through: 12 }], WRITES), []);
 });
 
-Deno.test("checkWatch() accepts an unknown write at most once", () => {
+Deno.test("checkWatch() accepts a write of unknown outcome at most once", () => {
   const seen: WatchedEvent = { kind: "put", key: "c", value: 5, revision: 7 };
   const once = [...EVENTS.slice(0, 3), seen, EVENTS[3]!];
   assertEquals(kinds([{ after: START, events: once }], WRITES), []);
@@ -34,7 +34,7 @@ Deno.test("checkWatch() accepts an unknown write at most once", () => {
   assertEquals(kinds([{ after: START, events: twice }], WRITES), ["invented"]);
 });
 
-Deno.test("checkWatch() names a gap, also at the end and across a resume", () => {
+Deno.test("checkWatch() reports gaps in the middle, at the end and across a resume", () => {
   assertEquals(kinds([{ after: START, events: EVENTS.toSpliced(1, 1) }], WRITES), ["gap"]);
   assertEquals(kinds([{ after: START, events: EVENTS.slice(0, 3), through: 9 }], WRITES), ["gap"]);
   assertEquals(kinds([{ after: START, events: EVENTS.slice(0, 3), through: 8 }], WRITES), []);
@@ -46,7 +46,7 @@ Deno.test("checkWatch() names a gap, also at the end and across a resume", () =>
   );
 });
 
-Deno.test("checkWatch() names repeats, disorder, inventions and changed values", () => {
+Deno.test("checkWatch() reports duplicate, reordered, spurious and altered events", () => {
   assertEquals(
     kinds([{ after: START, events: EVENTS.slice(0, 2) }, { events: EVENTS.slice(1) }], WRITES),
     ["repeated"],
@@ -63,20 +63,20 @@ Deno.test("checkWatch() names repeats, disorder, inventions and changed values",
   assertEquals(checkWatch([{ after: START, events: changed }], WRITES)[0]!.kind, "different");
 });
 
-Deno.test("checkWatch() looks at watched keys only", () => {
+Deno.test("checkWatch() expects events only for watched keys", () => {
   const includes = (key: string) => key === "a";
   const own = EVENTS.filter(({ key }) => key === "a");
   assertEquals(kinds([{ after: START, events: own, through: 20 }], WRITES, { includes }), []);
   assertEquals(kinds([{ after: START, events: EVENTS }], WRITES, { includes }), ["not-watched"]);
 });
 
-Deno.test("checkWatch() accepts expiries only where the system expires keys", () => {
+Deno.test("checkWatch() accepts expiry events only if the expires option is set", () => {
   const events: WatchedEvent[] = [...EVENTS, { kind: "expire", key: "a", revision: 10 }];
   assertEquals(kinds([{ after: START, events }], WRITES), ["invented"]);
   assertEquals(kinds([{ after: START, events }], WRITES, { expires: true }), []);
 });
 
-Deno.test("checkWatch() tells a transaction's events apart by their number", () => {
+Deno.test("checkWatch() distinguishes a transaction's events by sub-index", () => {
   const writes: WatchedWrite[] = [
     { kind: "put", key: "x", value: 1, revision: 4 },
     { kind: "put", key: "y", value: 1, revision: 4 },
@@ -96,7 +96,7 @@ Deno.test("checkWatch() tells a transaction's events apart by their number", () 
   );
 });
 
-Deno.test("checkWatch() takes events of one revision that have no numbers", () => {
+Deno.test("checkWatch() accepts events that share a revision and have no sub-index", () => {
   const writes: WatchedWrite[] = ["x", "y", "z"].map((key) => ({ kind: "put", key, revision: 4 }));
   const events: WatchedEvent[] = ["x", "y", "z"].map((key) => ({ kind: "put", key, revision: 4 }));
   const [x, y, z] = events as [WatchedEvent, WatchedEvent, WatchedEvent];

@@ -57,7 +57,7 @@ export function checkTransactions(
   const startedAt = performance.now();
   const { model, consistency = "strict-serializable" } = options;
   const record = history instanceof TransactionRecord ? history : recordOf(history, model);
-  if (record.length === 0) throw new HistoryError("the history holds no transaction");
+  if (record.length === 0) throw new HistoryError("the history contains no transactions");
   const given = options.versionOrders ?? [];
   const implied = model === "rw-register"
     ? versionOrdersOf(consistency).filter((order) => !given.includes(order))
@@ -141,7 +141,7 @@ function verdictOf(
   if (isEmpty) {
     findings.remarks.push({
       type: "empty-transaction-graph",
-      text: "No transaction depends on another one, so that the order of none can be told.",
+      text: "No transaction depends on another, so their order cannot be checked.",
     });
   }
   const not = weakestOf(impossible);

@@ -254,7 +254,7 @@ class Teller {
       const { from, to, type } = step;
       const [one, two] = [names.get(from)!, names.get(to)!];
       if (type === REALTIME) {
-        const text = `${one} had ended before ${two} was called`;
+        const text = `${one} completed before ${two} was called`;
         return { type: "realtime", from, to, text };
       }
       if (type === PROCESS) {
@@ -269,7 +269,7 @@ class Teller {
 
   cutShort(type: AnomalyType, transactions: number): void {
     const text =
-      `The search for ${type} among ${transactions} entangled transactions was cut short.`;
+      `The search for ${type} in a component of ${transactions} transactions reached its limit.`;
     this.#findings.remarks.push({ type: "search-cut-short", text });
   }
 }
@@ -294,7 +294,7 @@ function textOf(
   }
   switch (type) {
     case "ww":
-      return `${one} wrote ${k} = ${v}, and ${two} replaced it by ${n}`;
+      return `${one} wrote ${k} = ${v}, and ${two} overwrote it with ${n}`;
     case "wr":
       return `${one} wrote ${k} = ${v}, and ${two} read it`;
     case "rw":
@@ -303,18 +303,20 @@ function textOf(
 }
 
 const MEANINGS: Readonly<Record<DataCycle, string>> = {
-  "G0": "Transactions wrote over each other in different orders.",
-  "G1c": "Each transaction saw or followed what the one before it wrote, all the way round.",
-  "G-single-item": "A transaction missed a write, though it came after it by everything else.",
+  "G0": "Write cycle: transactions overwrote each other's writes in inconsistent orders.",
+  "G1c":
+    "Circular information flow: each transaction read or overwrote a write of the previous one.",
+  "G-single-item":
+    "Read skew: a transaction missed a write that its other dependencies place before it.",
   "G-nonadjacent-item":
-    "Transactions missed writes that others had seen: they disagree about the order.",
+    "Transactions missed writes that others had seen, so they disagree about the order.",
   "G2-item":
-    "Transactions missed each other's writes: in no order would each have seen what it saw.",
+    "Anti-dependency cycle: transactions missed each other's writes, so no serial order exists.",
 };
 
 const COUNTED: Readonly<Record<string, string>> = {
-  process: " So it is if the order within each process counts.",
-  realtime: " So it is if what had ended before counts as earlier.",
+  process: " The cycle depends on the order of transactions within a process.",
+  realtime: " The cycle depends on real-time order.",
 };
 
 function meaningOf(type: CycleType): string {

@@ -74,7 +74,9 @@ export class RecordBuilder {
    */
   finish(): TransactionRecord {
     if (this.#operations.length > 0 && this.#hasEvents) {
-      throw new HistoryError("a history holds either events or whole operations, not both");
+      throw new HistoryError(
+        "a history must contain either events or complete operations, not both",
+      );
     }
     numberPositions(this.#operations);
     for (const event of eventsOf(this.#operations)) this.#pushEvent(event);
@@ -109,11 +111,14 @@ export class RecordBuilder {
     const packed: PackedSteps = this.#steps;
     packed.length = 0;
     if (!Array.isArray(value)) {
-      throw new HistoryError(`a transaction's value is a list of steps: got ${short(value)}`, line);
+      throw new HistoryError(
+        `a transaction's value must be a list of steps: got ${short(value)}`,
+        line,
+      );
     }
     for (const step of value as readonly Json[]) {
       if (!Array.isArray(step) || typeof step[0] !== "string" || step.length < 2) {
-        throw new HistoryError(`a step is [f, key, value]: got ${short(step)}`, line);
+        throw new HistoryError(`a step must be [f, key, value]: got ${short(step)}`, line);
       }
       const kind = stepKindOf(record.model, step[0]);
       if (kind === undefined) throw unknownStep(record.model, step[0], line);
@@ -130,7 +135,7 @@ export class RecordBuilder {
     let version = versions.root.items[key]!;
     if (value === null) return version;
     if (!Array.isArray(value)) {
-      throw new HistoryError(`a key of list-append reads as a list: got ${short(value)}`, line);
+      throw new HistoryError(`a list-append read must return a list: got ${short(value)}`, line);
     }
     for (const element of value as readonly Json[]) {
       version = versions.append(version, names.numberOf(element));

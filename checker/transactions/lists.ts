@@ -140,8 +140,9 @@ export class ListAnalysis implements Analysis {
           key: name,
           values: [one, two],
           transactions: [this.#readerOf(node), this.#readerOf(other)],
-          text: `Key ${show(name)} was read as ${show(one)} and as ${show(two)}: lists that only ` +
-            "grow can't both have been so.",
+          text:
+            `Key ${show(name)} was read as ${show(one)} and as ${show(two)}, but neither list ` +
+            "is a prefix of the other.",
         };
       });
     }
@@ -193,8 +194,8 @@ export class ListAnalysis implements Analysis {
               values,
               transactions: [this.#record.tell(one!), this.#record.tell(two!)],
               text:
-                `T1 failed, yet its append of ${show(values[0]!)} to ${show(name)} stayed, and ` +
-                `T2 appended ${show(values.at(-1)!)} to it.`,
+                `T1 failed, but its append of ${show(values[0]!)} to ${show(name)} remained, and ` +
+                `T2 appended ${show(values.at(-1)!)} after it.`,
             };
           });
         }
@@ -308,8 +309,9 @@ export class ListAnalysis implements Analysis {
           key: name,
           values: [read],
           transactions: [this.#record.tell(t)],
-          text: `T1 read ${show(name)} as ${show(read)}, which does not fit what it had read and ` +
-            "appended there itself before.",
+          text:
+            `T1 read ${show(name)} as ${show(read)}, which contradicts its own earlier reads and ` +
+            "appends.",
         };
       });
       return true;
@@ -346,7 +348,7 @@ export class ListAnalysis implements Analysis {
           key: name,
           values: [read, element],
           transactions: [this.#record.tell(t)],
-          text: `T1 read ${show(name)} as ${show(read)} and appended ${show(element)} only then.`,
+          text: `T1 read ${show(name)} as ${show(read)} before it appended ${show(element)}.`,
         };
       });
       return true;
@@ -368,7 +370,9 @@ export class ListAnalysis implements Analysis {
         key: name,
         values: [this.#record.list(version), element],
         transactions: [this.#record.tell(t), this.#record.tell(writer)],
-        text: `T1 read ${show(element)} in ${show(name)}, which T2 had appended; but T2 failed.`,
+        text: `T1 read ${show(element)} in ${
+          show(name)
+        }, which was appended by the failed transaction T2.`,
       };
     }, this.#aborted[version]!);
   }
@@ -397,8 +401,8 @@ export class ListAnalysis implements Analysis {
         key: name,
         values: [this.#record.list(version), element],
         transactions: [this.#record.tell(t), this.#record.tell(writer)],
-        text: `T1 read ${show(name)} up to ${show(element)}, after which T2 appended more to it: ` +
-          "T1 saw T2 half done.",
+        text: `T1 read ${show(name)} up to ${show(element)}, but T2 then appended more to it: ` +
+          "T1 saw an intermediate state of T2.",
       };
     });
   }
@@ -414,8 +418,8 @@ export class ListAnalysis implements Analysis {
         values: [list, twice],
         transactions: [this.#record.tell(t)],
         text:
-          `T1 read ${show(name)} as ${show(list)}: ${show(twice)} is there more than once, but ` +
-          "was appended once.",
+          `T1 read ${show(name)} as ${show(list)}: ${show(twice)} appears more than once, but ` +
+          "was appended only once.",
       };
     });
   }
@@ -430,7 +434,7 @@ export class ListAnalysis implements Analysis {
         values: [list],
         transactions: transactions.map((t) => this.#record.tell(t)),
         text: `${names.slice(0, -1).join(", ")} and ${names.at(-1)} all read ${show(name)} as ` +
-          `${show(list)} and appended to it: each missed what the others did.`,
+          `${show(list)} and appended to it, so each missed the others' updates.`,
       };
     });
   }
@@ -548,6 +552,6 @@ export class ListAnalysis implements Analysis {
       while (firstStep.items[t + 1]! <= s) t++;
       return this.#record.tell(t);
     }
-    throw new HistoryError("a version that nobody read was to be told");
+    throw new HistoryError("Cannot report a version that no transaction read");
   }
 }

@@ -17,7 +17,7 @@ ul.steps { padding-left: 20px; margin: 6px 0 18px; overflow-wrap: anywhere; }
 /** Returns the HTML report for a verdict. */
 export function renderTransactionsPage(verdict: TransactionVerdict, title = "History"): string {
   const heading = {
-    legal: `Keeps to ${verdict.consistency}`,
+    legal: `Consistent with ${verdict.consistency}`,
     illegal: `Not ${verdict.consistency}`,
     unknown: `Undecided: ${verdict.consistency}`,
   }[verdict.verdict];
@@ -34,7 +34,7 @@ export function renderTransactionsPage(verdict: TransactionVerdict, title = "His
 <body>
 <header>
 <h1><span class="badge ${verdict.verdict}">${escapeHtml(heading)}</span> ${escapeHtml(title)}</h1>
-<p class="summary">${transactionCount} transactions, ${failedCount} failed, ${unknownOutcomeCount} of unknown outcome, model ${verdict.model}. Strongest consistency that nothing speaks against: ${
+<p class="summary">${transactionCount} transactions, ${failedCount} failed, ${unknownOutcomeCount} of unknown outcome, model ${verdict.model}. Strongest models not ruled out: ${
     strongest.join(", ") || "none"
   }.</p>
 ${remarks.map(({ text }) => `<p class="why">${escapeHtml(text)}</p>`).join("\n")}
@@ -53,7 +53,7 @@ function typesTable(types: readonly AnomalyType[], { counts, anomalyTypes }: Tra
     return `<tr${isBad ? ' class="bad"' : ""}><td><a href="#${type}">${type}</a></td>` +
       `<td class="number">${counts[type]}</td><td>${weakest}</td></tr>`;
   });
-  return `<table><thead><tr><th>Anomaly</th><th>Found</th><th>Rules out, with everything stronger</th></tr></thead>
+  return `<table><thead><tr><th>Anomaly</th><th>Found</th><th>Weakest models ruled out</th></tr></thead>
 <tbody>${rows.join("\n")}</tbody></table>`;
 }
 
@@ -64,7 +64,9 @@ function section(anomaly: Anomaly, { anomalies, counts }: TransactionVerdict, at
   const ofAll = counts[type]! > 1
     ? ` <span class="where">${before + 1} of ${counts[type]}</span>`
     : "";
-  const cut = smallest === false ? " There may be a smaller one: the search was cut short." : "";
+  const cut = smallest === false
+    ? " A smaller example may exist: the search reached its limit."
+    : "";
   const list = transactions.map((transaction, i) =>
     `<li>T${i + 1}: ${escapeHtml(describeSteps(transaction))} <span class="where">(${
       escapeHtml(describePlace(transaction))

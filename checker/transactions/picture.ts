@@ -113,7 +113,7 @@ function drawTimes(transactions: readonly ToldTransaction[], boxes: readonly Box
       `<rect class="bar" x="${from.toFixed(1)}" y="${middle - 6}" width="${
         (to - from).toFixed(1)
       }" ` +
-      `height="12" rx="3"><title>T${i + 1}: from its call to its end</title></rect>`;
+      `height="12" rx="3"><title>T${i + 1}: from invocation to completion</title></rect>`;
   });
   return `<text class="dim" x="${TIME_LEFT}" y="14">time →</text>${bars.join("")}`;
 }

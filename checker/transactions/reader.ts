@@ -107,7 +107,7 @@ export class TransactionReader {
 
   end(): TransactionRecord {
     this.#read(true);
-    if (this.#isEmpty) throw new HistoryError("the history is empty: it holds no event");
+    if (this.#isEmpty) throw new HistoryError("the history is empty: it contains no events");
     if (this.#close > 0) {
       throw new HistoryError(
         `the file ends before the "${String.fromCharCode(this.#close)}" that closes the history`,
@@ -139,14 +139,14 @@ export class TransactionReader {
         this.#close = c === OPEN_SQUARE ? CLOSE_SQUARE : CLOSE_ROUND;
         at++;
       } else if (this.#close < 0) {
-        throw new HistoryError("something follows the end of the history's list", this.#line);
+        throw new HistoryError("unexpected text after the end of the history's list", this.#line);
       } else if (c === OPEN_CURLY || c === HASH) {
         const next = this.#map(at, isLast);
         if (next === INCOMPLETE) return at;
         at = next;
       } else {
         throw new HistoryError(
-          `expected an event, a map: got ${JSON.stringify(this.#snippet(at))}`,
+          `expected an event map: got ${JSON.stringify(this.#snippet(at))}`,
           this.#line,
         );
       }

@@ -249,7 +249,7 @@ export class TransactionRecord {
     if (call === undefined) {
       const { line: calledIn, steps: called } = calls[0]!;
       throw new HistoryError(
-        `a transaction ends with other steps than it was called with${
+        `a transaction completes with different steps than its invocation${
           calledIn === 0 ? "" : ` in line ${calledIn}`
         }: ${this.#show(steps!.items, steps!.length)} for ${this.#show(called, called.length)}`,
         line === 0 ? undefined : line,
@@ -348,5 +348,8 @@ export function stepKindOf(model: TransactionModel, f: string): number | undefin
 /** Returns the error for a step that the model does not support. */
 export function unknownStep(model: TransactionModel, f: string, line?: number): HistoryError {
   const known = model === "list-append" ? '"append" and "r"' : '"w" and "r"';
-  return new HistoryError(`${model} knows steps ${known}: got ${JSON.stringify(f)}`, line);
+  return new HistoryError(
+    `${model} supports only the steps ${known}: got ${JSON.stringify(f)}`,
+    line,
+  );
 }

@@ -52,8 +52,9 @@ export class RegisterAnalysis implements Analysis {
     if (this.#writers.repeated.size > 0) {
       findings.remarks.push({
         type: "repeated-value",
-        text: `${this.#writers.repeated.size} values were written to their keys more than once; ` +
-          "nothing can be told from them.",
+        text:
+          `${this.#writers.repeated.size} values were written to the same key more than once, ` +
+          "so no dependencies are inferred from them.",
       });
     }
     this.#listTouches();
@@ -135,9 +136,9 @@ export class RegisterAnalysis implements Analysis {
         key: k!,
         values: [e!, v!],
         transactions: [this.#record.tell(t)],
-        text: `T1 read ${show(k!)} as ${show(v!)}, though it had just seen or written ${
+        text: `T1 read ${show(k!)} as ${show(v!)}, although it had just read or written ${
           show(e!)
-        } there.`,
+        }.`,
       };
     });
   }
@@ -160,17 +161,19 @@ export class RegisterAnalysis implements Analysis {
       if (!isExternal) return;
       this.#findings.add(
         "future-read",
-        tell((k, v) => `T1 read ${k} as ${v} and wrote that only then.`),
+        tell((k, v) => `T1 read ${k} as ${v} before it wrote that value.`),
       );
     } else if (!this.#writers.mayCount(pair)) {
       this.#findings.add(
         "G1a",
-        tell((k, v) => `T1 read ${k} as ${v}, which T2 had written; but T2 failed.`),
+        tell((k, v) => `T1 read ${k} as ${v}, which was written by the failed transaction T2.`),
       );
     } else if (this.#writers.isFinal.items[pair] === 0) {
       this.#findings.add(
         "G1b",
-        tell((k, v) => `T1 read ${k} as ${v}, which T2 itself replaced: T1 saw T2 half done.`),
+        tell((k, v) =>
+          `T1 read ${k} as ${v}, which T2 itself overwrote: T1 saw an intermediate state of T2.`
+        ),
       );
     }
   }
@@ -204,7 +207,7 @@ export class RegisterAnalysis implements Analysis {
             `${names.slice(0, -1).join(", ")} and ${names.at(-1)} all read ${show(k)} as ${
               show(v)
             } ` +
-            "and replaced it: each missed what the others did.",
+            "and overwrote it, so each missed the others' updates.",
         };
       });
     }
@@ -296,25 +299,24 @@ export class RegisterAnalysis implements Analysis {
             key: k,
             values,
             transactions: [],
-            text:
-              `Of the values ${values.map(show).join(", ")} of ${show(k)} each comes before the ` +
-              `others, if one goes by ${sources.join(", ")}.`,
+            text: `The values ${values.map(show).join(", ")} of ${show(k)} form a cycle ` +
+              `under the version orders ${sources.join(", ")}.`,
           };
         }
         const transactions = [...new Set(circle.flatMap(({ first, second }) => [first, second]))]
           .sort((a, b) => a - b);
         const name = (t: number) => `T${transactions.indexOf(t) + 1}`;
         const reasons = circle.map(({ before, after, first, second }) => {
-          const order = `${show(value(before))} was there before ${show(value(after))}`;
+          const order = `${show(value(before))} precedes ${show(value(after))}`;
           return first === second
-            ? `${order}: ${name(first)} replaced it`
-            : `${order}: ${name(first)} had ended with it when ${name(second)} was called`;
+            ? `${order}: ${name(first)} overwrote it`
+            : `${order}: ${name(first)} completed with it before ${name(second)} was called`;
         });
         return {
           key: k,
           values: circle.map(({ before }) => value(before)),
           transactions: transactions.map((t) => this.#record.tell(t)),
-          text: `The values of ${show(k)} have no order. ${reasons.join("; ")}.`,
+          text: `The versions of ${show(k)} form a cycle. ${reasons.join("; ")}.`,
         };
       });
     }
@@ -381,9 +383,7 @@ export class RegisterAnalysis implements Analysis {
             values: [v],
             transactions: [this.#record.tell(reader)],
             text: `T1 read ${show(k)} as ${show(v)}, which no transaction wrote` +
-              (startsEmpty
-                ? "."
-                : ", and the key can't have begun with all such values that were read."),
+              (startsEmpty ? "." : ", and the values read cannot all be the key's initial value."),
           };
         });
       }
@@ -392,8 +392,8 @@ export class RegisterAnalysis implements Analysis {
     this.#findings.remarks.push({
       type: "unwritten-value",
       text:
-        `${silent} keys were read as a value that no transaction wrote; it is taken for what they ` +
-        "held before the record begins.",
+        `${silent} keys were read with a value that no transaction wrote, which is assumed to be ` +
+        "their initial value.",
     });
   }
 

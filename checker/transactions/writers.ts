@@ -79,10 +79,8 @@ export class Writers {
     const value = JSON.stringify(record.names.valueOf(this.valueOf(pair)));
     const key = JSON.stringify(record.keyOf(this.keyOf(pair)));
     throw new HistoryError(
-      `${value} was written to key ${key} twice, in the transactions of ${place(one)} and ` +
-        `${
-          place(other)
-        }: a value must be written to a key once, or nobody can tell who wrote what was read`,
+      `${value} was written to key ${key} twice, by the transactions at ${place(one)} and ` +
+        `${place(other)}: values must be unique per key so that each read identifies its writer`,
     );
   }
 }

@@ -240,7 +240,7 @@ function relatives(
     describeOperation(model, operation)
   );
   return [
-    `Left out, because it can't help: ${found.length > named.length ? "… " : ""}${
+    `Omitted because they cannot explain it: ${found.length > named.length ? "… " : ""}${
       named.join(", ")
     }.`,
   ];
@@ -255,34 +255,32 @@ function inWords(
   open: readonly number[],
 ): string {
   const operation = operations[ids.indexOf(blocked)];
-  if (operation === undefined) return "These operations have no order that fits.";
+  if (operation === undefined) return "These operations have no valid linearization.";
   const parts = [
-    `${describeOperation(model, operation)} can't be placed: no order of the ${ids.length} ` +
+    `${describeOperation(model, operation)} cannot be linearized: no order of the ${ids.length} ` +
     `operation${ids.length === 1 ? "" : "s"} of this sub-history allows it.`,
   ];
   if (states.length > 0) {
     const more = stateCount > states.length ? ` (and ${stateCount - states.length} more)` : "";
     parts.push(
-      `In every order that the others allow, the state at each moment it could have taken effect is ` +
-        `${states.join(", or ")}${more}; there this response is impossible.`,
+      `At every point where it could have taken effect, the state is ` +
+        `${states.join(", or ")}${more}, which makes its response impossible.`,
     );
   }
   const unknown =
     operations.filter((other, i) => !isKnown(other) && !open.includes(ids[i]!)).length;
   if (unknown > 0) {
     parts.push(
-      `${unknown} operation${
-        unknown === 1 ? "" : "s"
-      } of unknown outcome may have taken effect or not; ` +
-        `neither choice helps.`,
+      `${unknown} operation${unknown === 1 ? "" : "s"} of unknown outcome cannot explain it, ` +
+        `whether applied or not.`,
     );
   }
   if (open.length > 0) {
     parts.push(
       `${open.length} call${
         open.length === 1 ? " was" : "s were"
-      } still open at that moment; even so they ` +
-        `can't explain it.`,
+      } still in flight at that point, but ` +
+        `cannot explain it.`,
     );
   }
   return parts.join(" ");

@@ -39,7 +39,7 @@ export function rowsOf(
         : operation === wrong
         ? impossible(counterexample.states)
         : isOpen || !isKnown(operation)
-        ? "may have happened or not by then"
+        ? "may or may not have taken effect by then"
         : precedence(operation, wrong),
     };
   });
@@ -49,17 +49,17 @@ function impossible(states: readonly string[]): string {
   const all = states.join(", or ");
   if (all === "") return "impossible after the others";
   const shown = all.length > STATES_LENGTH_MAX ? `${all.slice(0, STATES_LENGTH_MAX)}…` : all;
-  return `impossible: by then it was ${shown}`;
+  return `impossible: the state was ${shown}`;
 }
 
 function precedence(operation: Operation, wrong: Operation): string {
-  if (operation.return! >= wrong.call) return "at the same time as the impossible call";
+  if (operation.return! >= wrong.call) return "concurrent with the impossible call";
   const { returnedMs } = operation;
   const { calledMs } = wrong;
   const gap = typeof returnedMs === "number" && typeof calledMs === "number"
     ? `${duration(Math.max(0, calledMs - returnedMs))} `
     : "";
-  return `answered ${gap}before the impossible call`;
+  return `returned ${gap}before the impossible call`;
 }
 
 function duration(ms: number): string {

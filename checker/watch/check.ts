@@ -131,7 +131,7 @@ class WatchCheck {
         const event = this.#numbered(told);
         this.#order(previous, event, at, i);
         if (!this.#isWatched(event.key)) {
-          this.#flaw("not-watched", at, i, `${text(event)} is about a key that is not watched`);
+          this.#flaw("not-watched", at, i, `${text(event)} is for a key that is not watched`);
         } else this.#cause(event, at, i);
         if (previous !== undefined) this.#gaps(previous, event, at, i);
         if (previous === undefined || compare(event, previous) > 0) previous = event;
@@ -175,7 +175,7 @@ class WatchCheck {
   #order(previous: WatchPosition | undefined, event: WatchedEvent, at: number, i: number): void {
     if (previous === undefined) return;
     const order = compare(event, previous);
-    if (order === 0) this.#flaw("repeated", at, i, `${text(event)} was told before`);
+    if (order === 0) this.#flaw("repeated", at, i, `${text(event)} was already delivered`);
     else if (order < 0) {
       this.#flaw("out-of-order", at, i, `${text(event)} comes after position ${place(previous)}`);
     }
@@ -208,7 +208,7 @@ class WatchCheck {
       this.#told.add(write);
       return;
     }
-    this.#flaw("invented", at, i, `${text(event)} has no write that caused it`);
+    this.#flaw("invented", at, i, `${text(event)} has no matching write`);
   }
 
   /** Reports the acknowledged writes strictly between two positions that have no event. */

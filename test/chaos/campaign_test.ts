@@ -32,7 +32,7 @@ async function bench(
 function assertCaught(dir: string): void {
   const { valid, reason, checker } = resultsIn(dir);
   assertEquals(valid, false);
-  assertStringIncludes(reason, "can't be placed");
+  assertStringIncludes(reason, "cannot be linearized");
   assertEquals(checker?.verdict, "illegal");
 }
 

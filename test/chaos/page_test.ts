@@ -202,7 +202,7 @@ Deno.test({
     assertEquals(record.valid, false);
     await withPage(reportFiles(record)["index.html"]!, async (page) => {
       assertStringIncludes(await page.textContent(".verdict") ?? "", "Violated");
-      assertStringIncludes(await page.textContent(".why") ?? "", "can't be placed");
+      assertStringIncludes(await page.textContent(".why") ?? "", "cannot be linearized");
       const data = JSON.parse(await page.textContent("#data") ?? "{}");
       assert(data.marks.length > 0);
       // The write that was overwritten long ago is not needed to see it.

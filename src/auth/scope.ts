@@ -5,7 +5,7 @@
 import type { Failure } from "../node/service.ts";
 import type { Clock, TimerHandle } from "../platform/ports.ts";
 import { touchedBy } from "../store/mod.ts";
-import type { Command, Key, TxnCompare, TxnOperation } from "../store/types.ts";
+import type { Command, DropOperation, Key, TxnCompare, TxnOperation } from "../store/types.ts";
 import { allowsKey, allowsRange, covers, type Principal, type Role } from "./principal.ts";
 
 /** The interval at which open streams and subscriptions are compared with the token file. */
@@ -24,6 +24,7 @@ export class Scope {
   readonly #current: () => Principal | undefined;
   readonly #clock: Clock;
   readonly #listeners = new Set<() => void>();
+  readonly #exemptDrops = new WeakSet<TxnOperation>();
   #timer: TimerHandle | undefined;
 
   /** @param current returns the token's principal in the token file as it is now */
@@ -65,6 +66,14 @@ export class Scope {
     for (const listener of listeners) listener();
   };
 
+  /**
+   * Lets this operation pass after a revocation, if the earlier rights allowed it. A lock request
+   * that is interrupted by a revocation uses this to leave its queue.
+   */
+  exemptFromRevocation(drop: DropOperation): void {
+    this.#exemptDrops.add(drop);
+  }
+
   // Each check returns the reason for a denial, or undefined if the access is allowed.
 
   checkRole(need: Need): Failure | undefined {
@@ -86,7 +95,7 @@ export class Scope {
     return denial;
   }
 
-  /** Checks [start, end). A principal with prefixes is denied an inverted range. */
+  /** Checks [start, end). An inverted range is allowed only if both bounds lie within one prefix. */
   checkRange(need: Need, start: Key, end: Key | undefined): Failure | undefined {
     return this.checkRole(need) ?? this.#checkRange(start, end);
   }
@@ -115,10 +124,9 @@ export class Scope {
     compares: readonly TxnCompare[] = [],
     otherwise: readonly TxnOperation[] = [],
   ): Failure | undefined {
-    // A lock request that is interrupted by a revocation must still be able to leave its queue.
-    const onlyEndsLease = then.length === 1 && then[0].kind === "drop" &&
+    const isExempt = then.length === 1 && this.#exemptDrops.has(then[0]) &&
       compares.length + otherwise.length === 0;
-    let denial = onlyEndsLease ? undefined : this.checkRole("lookup");
+    let denial = isExempt ? undefined : this.checkRole("lookup");
     const touched = touchedBy({ kind: "txn", compares, then, else: otherwise });
     for (const { start, end, isRange, writes } of touched) {
       if (writes) denial ??= this.#checkRole("write");
@@ -151,8 +159,6 @@ export class Scope {
   }
 
   #checkRange(start: Key, end: Key | undefined): Failure | undefined {
-    if (this.principal.prefixes === undefined) return undefined;
-    if (end !== undefined && end < start) return this.#deny("does not allow an inverted range");
     if (allowsRange(this.principal, start, end)) return undefined;
     return this.#deny("does not allow these keys");
   }

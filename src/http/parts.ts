@@ -1,6 +1,6 @@
 // What all routes of a node work with.
 
-import type { NodeInfo } from "../auth/mod.ts";
+import type { NodeInfo, Scope } from "../auth/mod.ts";
 import type { Answers } from "../node/answers.ts";
 import type { NodeService } from "../node/service.ts";
 import type { Clock, Digest, Log, Random } from "../platform/ports.ts";
@@ -8,6 +8,8 @@ import type { BodyReader } from "./request_body.ts";
 
 export interface RouteParts {
   readonly service: NodeService;
+  /** The rights that `service` enforces; undefined if the node asks for no tokens. */
+  readonly scope?: Scope | undefined;
   readonly clock: Clock;
   readonly digest: Digest;
   readonly log: Log;

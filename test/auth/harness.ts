@@ -76,7 +76,7 @@ export class GuardedNode implements AsyncDisposable {
   }
 
   /**
-   * Sends an HTTP request; a body that is not bytes is sent as JSON. `skipsAdmission` leaves out the
+   * Sends an HTTP request; a body that is neither bytes nor a stream is sent as JSON. `skipsAdmission` leaves out the
    * checks of the request itself, as a route would that forgot to declare its keys and its role.
    */
   async fetch(
@@ -86,16 +86,20 @@ export class GuardedNode implements AsyncDisposable {
     body?: unknown,
     { skipsAdmission = false } = {},
   ): Promise<Response> {
-    const bytes = body === undefined || body instanceof Uint8Array
+    const stream = body instanceof ReadableStream ? body : undefined;
+    const bytes = stream
+      ? undefined
+      : body === undefined || body instanceof Uint8Array
       ? body as Uint8Array<ArrayBuffer> | undefined
       : utf8Bytes(JSON.stringify(body));
     const headers = {
       authorization: `Bearer ${token}`,
       ...(bytes && { "content-type": "application/json", "content-length": `${bytes.length}` }),
+      ...(stream && { "content-type": "application/json" }),
       ...(target.endsWith("/items") &&
         { "if-none-match": "*", "content-type": CONTENT_TYPES.list }),
     };
-    const request = rawRequest(method, target, { headers, body: bytes });
+    const request = rawRequest(method, target, { headers, body: stream ?? bytes });
     if (!skipsAdmission) return await this.#app.fetch(request);
     const scope = new Scope(this.#find(token)!, () => this.#find(token), this.clock);
     return await this.#unguardedApp.fetch(request, { scope });

@@ -85,9 +85,9 @@ export function prefixOf(kind: string, name: string): Key {
 /** The routes of one kind of line. */
 export function lineRoutes(
   kind: "lock" | "election",
-  { service, clock, digest, requestTimeoutMs }: RouteHost,
+  { service, scope, clock, digest, requestTimeoutMs }: RouteHost,
 ) {
-  const lines = new Lines(service, clock);
+  const lines = new Lines(service, clock, scope);
   const path = `/${kind}`;
   /** What a request asks for beside its document, and its answer where a write was decided otherwise. */
   const asked = (route: string, { headers, body, client }: DocumentRequest) => {

@@ -1,6 +1,7 @@
 // Locks and elections for clients without the SDK: takes a place in a waiting line (base/lock_keys.ts), waits for its turn,
 // renews it, gives it up. A place is a key with a lease, whose id is the token.
 
+import type { Scope } from "../../auth/mod.ts";
 import { prefixEnd } from "../../base/bytes.ts";
 import type { Revision } from "../../base/ids.ts";
 import { placePrefix } from "../../base/lock_keys.ts";
@@ -83,8 +84,10 @@ function isDone({ applied }: WriteAnswer): boolean {
 export class Lines {
   readonly #service: NodeService;
   readonly #clock: Clock;
+  readonly #scope: Scope | undefined;
 
-  constructor(service: NodeService, clock: Clock) {
+  constructor(service: NodeService, clock: Clock, scope: Scope | undefined) {
+    this.#scope = scope;
     this.#service = service;
     this.#clock = clock;
   }
@@ -146,12 +149,13 @@ export class Lines {
     for (;;) {
       if (nowMs - renewedMs >= renewalMs) {
         const renewed = await this.renew(withoutClient(standing));
+        if (!renewed.ok && renewed.code === "forbidden") await this.#leave(standing);
         if (!renewed.ok) return outcome.report(renewed);
         if (!isDone(renewed)) return { kind: "lost" };
         renewedMs = nowMs;
       }
       const nextMs = Math.min(untilMs, renewedMs + renewalMs);
-      const turn = await this.turnOrLeave(standing, nextMs - nowMs);
+      const turn = await this.#turnOrLeave(standing, nextMs - nowMs);
       if (turn === GONE) return GONE;
       if ("ok" in turn) return outcome.report(turn);
       nowMs = this.#clock.monotonicMs();
@@ -160,7 +164,7 @@ export class Lines {
         return { kind: "held", token, ttlMs: Math.max(1, Math.floor(renewedMs + ttlMs - nowMs)) };
       }
       if (nowMs >= untilMs) {
-        const released = await this.release(withoutClient(standing));
+        const released = await this.#leave(standing);
         if (!released.ok) return outcome.report(released);
         return await this.#lockedBy(prefix, options);
       }
@@ -168,15 +172,29 @@ export class Lines {
   }
 
   /** The same as `turn`. A client that goes meanwhile leaves its place: it must never become the holder (RULES 99). */
-  async turnOrLeave(standing: Standing, waitMs: number): Promise<Turn | Failure> {
+  turnOrLeave(standing: Standing, waitMs: number): Promise<Turn | Failure> {
+    // The client names the place, so its token must hold now: the body may have arrived late.
+    const denial = this.#scope?.checkKey("write", standing.prefix);
+    return denial === undefined ? this.#turnOrLeave(standing, waitMs) : Promise.resolve(denial);
+  }
+
+  async #turnOrLeave(standing: Standing, waitMs: number): Promise<Turn | Failure> {
     const { client } = standing.options;
     const turn = await this.turn(standing, waitMs);
     // Its end may be among what arrived together with its turn.
     if (waitMs > 0) await new Promise<void>((resolve) => this.#clock.defer(resolve));
     const isRevoked = "ok" in turn && turn.code === "forbidden";
     if (!isRevoked && !client?.signal.aborted) return turn;
-    await this.release(withoutClient(standing));
+    await this.#leave(standing);
     return isRevoked ? turn : GONE;
+  }
+
+  /** Gives up the place that a request waits in, even if its client has gone or lost its token. */
+  #leave(standing: Standing): Promise<WriteAnswer | Failure> {
+    const { prefix, token, options } = withoutClient(standing);
+    const drop = { kind: "drop", key: prefix, lease: token } as const;
+    this.#scope?.exemptFromRevocation(drop);
+    return this.#service.write(txn([drop]), undefined, options);
   }
 
   /**

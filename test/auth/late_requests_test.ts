@@ -1,0 +1,68 @@
+// A request that was admitted before a revocation, and whose body arrives after it, changes nothing.
+
+import { assert, assertEquals } from "@std/assert";
+import { REVOCATION_POLL_MS } from "../../src/auth/mod.ts";
+import { utf8Bytes } from "../../src/base/bytes.ts";
+import { preloadSchemaRoutes } from "../../src/http/app.ts";
+import { GuardedNode, RW } from "./harness.ts";
+
+await preloadSchemaRoutes();
+
+/** Starts a POST whose body the test writes. */
+function openRequest(node: GuardedNode, target: string) {
+  const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();
+  const writer = writable.getWriter();
+  return {
+    response: node.fetch("app", "POST", target, readable),
+    send: (document: unknown) =>
+      void writer.write(utf8Bytes(`${JSON.stringify(document)}\n`)).catch(() => {}),
+    close: () => void writer.close().catch(() => {}),
+  };
+}
+
+const RELEASES: Record<string, (token: number) => unknown> = {
+  "/lock/release": (token) => ({ name: "l", token }),
+  "/lock/wait": (token) => ({ name: "l", token, leave: true }),
+  "/txn": (lease) => ({ then: [{ op: "drop", key: "{lock/l}/", lease }] }),
+};
+
+for (const [target, documentFor] of Object.entries(RELEASES)) {
+  Deno.test(`a revoked token cannot release a later holder's lock through ${target}`, async () => {
+    await using node = await GuardedNode.open({ app: { roles: RW } });
+    const request = openRequest(node, target);
+    node.setTokens({});
+    const held = await (await node.fetch("owner", "POST", "/lock", { name: "l", ttl: 600 })).json();
+    const before = await node.dump();
+    request.send(documentFor(held.token));
+    request.close();
+    const { status } = await request.response;
+    assertEquals(await node.dump(), before);
+    assertEquals(status, 403);
+  });
+}
+
+for (const tokens of [{}, { app: { roles: ["read"] } }, { app: { roles: RW, prefixes: ["b/"] } }]) {
+  Deno.test(`an open /calls request ends when the tokens become ${JSON.stringify(tokens)}`, async () => {
+    await using node = await GuardedNode.open({ app: { roles: RW } });
+    await node.fetch("owner", "PUT", "/key/k", "SECRET");
+    const request = openRequest(node, "/calls");
+    const reader = (await request.response).body!.pipeThrough(new TextDecoderStream()).getReader();
+    const readUntil = async (text: string) => {
+      for (let seen = ""; !seen.includes(text);) {
+        const { done, value } = await reader.read();
+        assert(!done, `the response ended before ${text}: ${seen}`);
+        seen += value;
+      }
+    };
+    request.send({ line: 1, calls: [["GET", "/key/k", 1000]] });
+    await readUntil("SECRET");
+    const before = await node.dump();
+    node.setTokens(tokens);
+    // Calls are denied at once, before the poll closes the request.
+    request.send({ line: 2, calls: [["DELETE", "/key/k", 1000]] });
+    await readUntil("app" in tokens ? "forbidden" : "unauthorized");
+    assertEquals(await node.dump(), before);
+    node.clock.advance(REVOCATION_POLL_MS);
+    assertEquals((await reader.read()).done, true);
+  });
+}

@@ -2,7 +2,9 @@
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
+import { Client } from "../../src/redis/client.ts";
 import { type Received, ServerError } from "../../src/redis/protocol/reply_parser.ts";
+import { Authors } from "../../src/redis/push/authors.ts";
 import type { TestClient } from "./client.ts";
 import { TestDoor } from "./harness.ts";
 
@@ -225,4 +227,16 @@ Deno.test("CLIENT TRACKINGINFO reports prefixes, CACHING and a broken redirect a
   await other.call("SET", "k", 1);
   await told(client, [["tracking-redir-broken", id]]);
   assertEquals((await info(client)).flags, ["on", "broken_redirect"]);
+});
+
+Deno.test("NOLOOP does not mistake a forwarded command for the local client with the same ID", () => {
+  const line = { push: () => {}, watchOver: () => {}, cut: () => {} };
+  const [local, forwarded] = [1, 2].map(() => new Client(7, "", "", false, 0, line));
+  const authors = new Authors();
+  authors.record(forwarded, "k", 5);
+  assertEquals(authors.isSoleAuthor(local, "k", 5), false);
+  authors.record(local, "k", 5);
+  assertEquals(authors.isSoleAuthor(local, "k", 5), false);
+  authors.record(local, "k", 6);
+  assertEquals(authors.isSoleAuthor(local, "k", 6), true);
 });

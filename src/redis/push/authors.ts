@@ -8,11 +8,13 @@ import type { Key } from "../../store/types.ts";
 import type { Client } from "../client.ts";
 
 /** The author of a revision in which the commands of several connections were merged. */
-const SEVERAL_CLIENTS = -1;
+const SEVERAL_CLIENTS = Symbol("several clients");
 
 export class Authors {
-  /** Client IDs by revision and key, oldest first. */
-  readonly #authors = new Map<string, number>();
+  /** The authors' marks by revision and key, oldest first. */
+  readonly #authors = new Map<string, symbol>();
+  /** A mark for each client. IDs are not unique: a forwarded command keeps the ID from its node. */
+  readonly #marks = new WeakMap<Client, symbol>();
   readonly #inFlight = new WeakMap<Client, Set<Promise<unknown>>>();
 
   /** Notes a write that will `record` its keys before it settles. Its change may arrive first. */
@@ -28,10 +30,11 @@ export class Authors {
     return Promise.allSettled(this.#inFlight.get(client) ?? []);
   }
 
-  record({ id }: Client, key: Key, revision: Revision): void {
+  record(client: Client, key: Key, revision: Revision): void {
+    const mark = this.#markOf(client);
     const change = `${revision} ${key}`;
-    const known = this.#authors.get(change) ?? id;
-    this.#authors.set(change, known === id ? id : SEVERAL_CLIENTS);
+    const known = this.#authors.get(change) ?? mark;
+    this.#authors.set(change, known === mark ? mark : SEVERAL_CLIENTS);
     // Clearing is safe only between revisions: half of a merged one would have a false author.
     if (this.#authors.size <= REDIS_TRACKED_KEYS_MAX) return;
     for (const old of this.#authors.keys()) {
@@ -40,7 +43,13 @@ export class Authors {
     }
   }
 
-  isSoleAuthor({ id }: Client, key: Key, revision: Revision): boolean {
-    return this.#authors.get(`${revision} ${key}`) === id;
+  isSoleAuthor(client: Client, key: Key, revision: Revision): boolean {
+    return this.#authors.get(`${revision} ${key}`) === this.#markOf(client);
+  }
+
+  #markOf(client: Client): symbol {
+    let mark = this.#marks.get(client);
+    if (mark === undefined) this.#marks.set(client, mark = Symbol());
+    return mark;
   }
 }

@@ -117,6 +117,10 @@ export function lockedKeys(view: DashboardView): Finding[] {
       return partitions.includes(other.partition) && alive < needed;
     });
     const named = lost.map(({ partition }) => partition);
+    // A token with prefixes is shown no key names.
+    const shown = keys.length === 0
+      ? "locked keys"
+      : `${list([...keys])}${count > keys.length ? " and others" : ""}`;
     const waits = named.length === 0
       ? `The nodes are ending it: it spans ${partitionsText([...partitions])}.`
       : `They are free once ${
@@ -129,9 +133,7 @@ export function lockedKeys(view: DashboardView): Finding[] {
         count === 1 ? "is" : "are"
       } locked by an unfinished transaction.`,
       forMs,
-      doing: `Requests for ${list([...keys])}${
-        count > keys.length ? " and others" : ""
-      } wait. ${waits}`,
+      doing: `Requests for ${shown} wait. ${waits}`,
       partitions: [row.partition],
     }];
   });

@@ -15,14 +15,15 @@ export interface ScanPosition {
 
 type Owner = Pick<Client, "principal">;
 
-/** Cursors can be guessed, and a position is a key, so each principal has cursors of its own. */
-function keyFor({ principal }: Owner, cursor: string): string {
-  return principal === undefined ? cursor : `${cursor} ${principal.name}`;
-}
+type Positions = Map<string, ScanPosition>;
 
 export class Cursors {
-  /** Oldest first. */
-  readonly #positions = new Map<string, ScanPosition>();
+  /**
+   * The positions by principal name and cursor, oldest first; no inner map is empty. Cursors can be
+   * guessed, and a position is a key, so each principal has cursors of its own.
+   */
+  readonly #byOwner = new Map<string | undefined, Positions>();
+  #count = 0;
   /** So that a cursor of the node's earlier life means nothing now. */
   #next: number;
 
@@ -30,21 +31,27 @@ export class Cursors {
     this.#next = 1 + random.int(2 ** 20) * 2 ** 32;
   }
 
-  keep(client: Owner, position: ScanPosition): string {
+  keep({ principal }: Owner, position: ScanPosition): string {
+    if (this.#count === REDIS_CURSORS_MAX) this.#evict();
     const cursor = String(this.#next++);
-    this.#positions.set(keyFor(client, cursor), position);
-    if (this.#positions.size > REDIS_CURSORS_MAX) {
-      for (const oldest of this.#positions.keys()) {
-        this.#positions.delete(oldest);
-        break;
-      }
-    }
+    const own: Positions = this.#byOwner.get(principal?.name) ?? new Map();
+    this.#byOwner.set(principal?.name, own.set(cursor, position));
+    this.#count++;
     return cursor;
   }
 
   /** Undefined if it was given out too long ago, to another principal, or never. */
-  find(client: Owner, cursor: string): ScanPosition | undefined {
-    return this.#positions.get(keyFor(client, cursor));
+  find({ principal }: Owner, cursor: string): ScanPosition | undefined {
+    return this.#byOwner.get(principal?.name)?.get(cursor);
+  }
+
+  /** Forgets the oldest cursor of the principal with the most, so that each keeps a fair share. */
+  #evict(): void {
+    const [name, largest] = this.#byOwner.entries()
+      .reduce((most, one) => one[1].size > most[1].size ? one : most);
+    largest.delete(largest.keys().next().value!);
+    if (largest.size === 0) this.#byOwner.delete(name);
+    this.#count--;
   }
 }
 

@@ -25,6 +25,8 @@ interface Composed {
 
 interface Stream {
   readonly controller: ReadableStreamDefaultController<Uint8Array>;
+  /** Whether the reader's token is limited to prefixes, so that it must not see key names. */
+  readonly hidesKeys: boolean;
   /** The view that the reader has after all that was sent. */
   sent: Composed | undefined;
   takenMs: number;
@@ -38,6 +40,15 @@ function composed(view: DashboardView): Composed {
     partitions: view.partitions.map((row) => JSON.stringify(row)),
     happenings: JSON.stringify(view.happenings),
   };
+}
+
+/** Removes the names of locked keys, which are the only keys in a view. */
+function withoutKeys(all: Composed): Composed {
+  if (all.view.partitions.every(({ locks }) => locks === undefined)) return all;
+  const partitions = all.view.partitions.map((row) =>
+    row.locks === undefined ? row : { ...row, locks: { ...row.locks, keys: [] } }
+  );
+  return composed({ ...all.view, partitions });
 }
 
 /** The event that takes a reader from `before` to `now`. */
@@ -79,13 +90,14 @@ export class DashboardFeed {
   }
 
   /** A new stream; undefined if there are too many, or the node stops. */
-  open(): ReadableStream<Uint8Array> | undefined {
+  open({ hidesKeys = false } = {}): ReadableStream<Uint8Array> | undefined {
     if (this.#stopped || this.#streams.size >= DASHBOARD_STREAMS_MAX) return undefined;
     let stream: Stream | undefined;
     const readable = new ReadableStream<Uint8Array>({
       start: (controller) => {
         stream = {
           controller,
+          hidesKeys,
           sent: undefined,
           takenMs: this.#clock.monotonicMs(),
           skipped: false,
@@ -145,7 +157,7 @@ export class DashboardFeed {
     }));
   }
 
-  #send(stream: Stream, now: Composed): void {
+  #send(stream: Stream, all: Composed): void {
     const { controller } = stream;
     stream.skipped = (controller.desiredSize ?? 0) <= 0;
     if (stream.skipped) {
@@ -156,6 +168,7 @@ export class DashboardFeed {
       return;
     }
     stream.takenMs = this.#clock.monotonicMs();
+    const now = stream.hidesKeys ? withoutKeys(all) : all;
     controller.enqueue(utf8Bytes(frameText(now, stream.sent)));
     stream.sent = now;
   }

@@ -1,6 +1,7 @@
 // GET / for browsers and GET /dashboard/events. The page holds no data and needs no token; it fetches its data like any
 // client, under the same rules.
 
+import type { Principal } from "../../auth/mod.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
 import type { RouteParts } from "../parts.ts";
 import { problem } from "../problem.ts";
@@ -62,9 +63,9 @@ export class DashboardRoutes {
   }
 
   /** Answers GET /dashboard/events. Throws RequestError. */
-  events(request: Request): Response {
+  events(request: Request, principal: Principal | undefined): Response {
     parseQuery(splitUrl(request.url).query, []);
-    const stream = this.#feed.open();
+    const stream = this.#feed.open({ hidesKeys: principal?.prefixes !== undefined });
     if (stream === undefined) {
       return problem("overloaded", "This node has as many open dashboards as it may");
     }

@@ -1,0 +1,77 @@
+// State that a node keeps for all tokens neither discloses one token's keys nor serves one token alone.
+
+import { assert, assertEquals } from "@std/assert";
+import { REDIS_CURSORS_MAX } from "../../src/base/limits.ts";
+import { preloadSchemaRoutes } from "../../src/http/app.ts";
+import { Cursors } from "../../src/redis/cursors.ts";
+import { PARTITION } from "../http/fake_node.ts";
+import { SeededRandom } from "../sim/random.ts";
+import { GuardedNode, RW } from "./harness.ts";
+
+await preloadSchemaRoutes();
+
+Deno.test("the dashboard names locked keys only to a token that may read all keys", async () => {
+  await using node = await GuardedNode.open({ app: { roles: RW, prefixes: ["a/"] } });
+  const service = node.redis.node;
+  const locks = { forMs: 4000, count: 1, keys: ["b/SECRET"], partitions: [PARTITION] };
+  const replica = { partition: PARTITION, replicaId: 1, role: "leader", term: 1, locks };
+  const report = { replicas: [replica], work: {}, sends: [], happenings: [] };
+  service.overview.reports = () => new Map([[service.cluster().nodeId, { report, ageMs: 0 }]]);
+  const readers = [];
+  for (const token of ["owner", "app"]) {
+    const { body } = await node.fetch(token, "GET", "/dashboard/events");
+    readers.push(body!.pipeThrough(new TextDecoderStream()).getReader());
+  }
+  // The first view is sent when a stream opens, and later views on a timer.
+  for (const count of [1, 2]) {
+    const [all, limited] = await Promise.all(readers.map(async (one) => (await one.read()).value!));
+    assert(all.includes("SECRET"), all);
+    assert(limited.includes(`"count":${count},"keys":[]`), limited);
+    assert(!limited.includes("SECRET"), limited);
+    locks.count++;
+    node.clock.advance(1000);
+  }
+  await Promise.all(readers.map((reader) => reader.cancel()));
+});
+
+Deno.test("a token that creates many cursors evicts only its own", () => {
+  const cursors = new Cursors(new SeededRandom(1));
+  const [quiet, busy] = ["quiet", "busy"].map((name) => ({ principal: { name } }));
+  const position = { partition: 1, after: "k" };
+  const keep = (client, count: number) =>
+    Array.from({ length: count }, () => cursors.keep(client, position));
+  const alive = (client, given: string[]) => given.filter((one) => cursors.find(client, one));
+  const few = keep(quiet, 10);
+  const many = keep(busy, 2 * REDIS_CURSORS_MAX);
+  assertEquals(alive(quiet, few), few);
+  assertEquals(alive(busy, many), many.slice(10 - REDIS_CURSORS_MAX));
+  // The table is full, and the other token can still grow to half of it.
+  const more = keep(quiet, REDIS_CURSORS_MAX);
+  assertEquals(alive(quiet, more).length + alive(busy, many).length, REDIS_CURSORS_MAX);
+  assert(Math.abs(alive(quiet, more).length - REDIS_CURSORS_MAX / 2) <= 1);
+});
+
+Deno.test("an inverted range within a prefix is empty for every request that takes a range", async () => {
+  await using node = await GuardedNode.open({ app: { roles: RW, prefixes: ["{t}b/"] } });
+  for (const key of ["{t}a", "{t}b/0", "{t}b/5", "{t}b/z", "{t}c"]) {
+    await node.fetch("owner", "PUT", `/key/${encodeURIComponent(key)}`, "value");
+  }
+  const before = await node.dump();
+  const send = async (method: string, target: string, body?: unknown) => {
+    const response = await node.fetch("app", method, target, body);
+    return { status: response.status, ...await response.json() };
+  };
+  const [start, end] = ["{t}b/9", "{t}b/1"];
+  const range = `/keys?${new URLSearchParams({ start, end })}`;
+  for (const option of ["", "&reverse", "&keysOnly", "&moment=new"]) {
+    assertEquals((await send("GET", range + option)).keys, [], option);
+  }
+  assertEquals((await send("GET", `${range}&countOnly`)).count, 0);
+  assertEquals((await send("DELETE", range)).deletedCount, 0);
+  const remove = (start: string, end: string) =>
+    send("POST", "/txn", { then: [{ op: "deleteRange", start, end }] });
+  assertEquals((await remove(start, end)).results, [{ op: "deleteRange", deletedCount: 0 }]);
+  assertEquals((await remove(start, "{t}a")).status, 403);
+  assertEquals((await remove("{t}c", end)).status, 403);
+  assertEquals(await node.dump(), before);
+});

@@ -2,7 +2,7 @@
 // page of one (page.ts). So a scan asks each node once, and no node sends more records than the scan looks at.
 
 import { Heap } from "../base/heap.ts";
-import { SCAN_EXAMINED_MAX } from "../base/limits.ts";
+import { READ_DOCUMENTS_WORK_BYTES_MAX, SCAN_EXAMINED_MAX } from "../base/limits.ts";
 import type { PageQuery } from "./page.ts";
 import { recordSizeBytes, type StoredRecord } from "./records/record_page.ts";
 import type { Store } from "./store.ts";
@@ -96,12 +96,15 @@ function merged(
   const places: number[] = [];
   let examined = 0;
   let sizeBytes = 0;
+  let workBytes = 0;
   let last: Key | undefined;
   let head = heads.first;
   while (head !== undefined) {
     if (records.length >= limit || sizeBytes >= sizeBytesMax || examined >= SCAN_EXAMINED_MAX) {
       break;
     }
+    if (query.want === "records") workBytes += stores[head.place].documentWorkBytes(head.record);
+    if (records.length > 0 && workBytes > READ_DOCUMENTS_WORK_BYTES_MAX) break;
     examined++;
     last = head.key;
     const record = stores[head.place].shownOnPage(head.record, query.want === "keys");

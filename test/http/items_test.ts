@@ -139,3 +139,16 @@ Deno.test("a move takes a value of any length to another key, within what a toke
   assertEquals([needs.isWithin(["a/"]), needs.isWithin(["a/", "b/"])], [false, true]);
   assertEquals([...needs.roles].sort(), ["read", "write"]);
 });
+
+Deno.test("one read builds the documents of only a few long values", async () => {
+  const api = new Api();
+  const keys = Array.from({ length: 12 }, (_, i) => `{tag}${String(i).padStart(2, "0")}`);
+  for (const key of keys) await add(api, encodeURIComponent(key), list, names(10_000), ABSENT);
+  const store = api.node.stores.get(api.node.partitionOf(keys[0]))!;
+  assertEquals(store.together({ keys, ranges: [] }), undefined);
+  assertEquals(store.together({ keys: keys.slice(0, 2), ranges: [] })?.records.length, 2);
+  const all = { start: "", end: undefined, reverse: false, limit: 100, sizeBytesMax: 1 << 20 };
+  const { records, resume } = store.page({ ...all, want: "records" }, "pass");
+  assertEquals([records.length < keys.length, resume], [true, records.at(-1)!.key]);
+  assertEquals(store.page({ ...all, want: "keys" }, "pass").records.length, keys.length);
+});

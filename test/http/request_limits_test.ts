@@ -4,6 +4,7 @@ import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { crc32, zstdCompressSync } from "node:zlib";
 import { latin1FromBytes } from "../../src/base/bytes.ts";
 import { createApp } from "../../src/http/app.ts";
+import { BatchReads } from "../../src/http/batch/batch_reads.ts";
 import { DenoClock, DenoRandom, NodeDigest } from "../../src/platform/deno/mod.ts";
 import { Api, rawRequest, readAnswer } from "./harness.ts";
 
@@ -115,4 +116,28 @@ Deno.test("a transaction's compressed values are expanded only as the client rea
   const response = await api.app.fetch(rawRequest("POST", "/txn", { headers, body }));
   assertEquals([response.status, expanded], [200, 1]);
   await response.body!.cancel();
+});
+
+Deno.test("a batch whose compressed values expand beyond a small answer is streamed", async () => {
+  const api = new Api();
+  await api.put("/key/a", "v");
+  const plain = new Uint8Array(100_000).fill(97);
+  const zstd = latin1FromBytes(zstdCompressSync(plain));
+  const value = { plainLength: plain.length, plainChecksum: crc32(plain), zstd };
+  const readMany = api.node.readMany.bind(api.node);
+  api.node.readMany = async (...given) => {
+    const found = await readMany(...given);
+    return {
+      ...found,
+      records: found.records.map((record) => ({ ...record.view?.() ?? record, value })),
+    };
+  };
+  const reads = new BatchReads(
+    api.node,
+    { forward: "forward", timeoutMs: 1000 },
+    ["a", "a", "a"],
+    null,
+  );
+  assertEquals(await reads.whole(250_000), undefined);
+  assertEquals((await reads.whole(300_000))?.length, 3);
 });

@@ -142,7 +142,7 @@ const ARGUMENTS: Readonly<Record<string, readonly string[]>> = {
   "incrbyfloat": ["float $digits"],
   "expire pexpire expireat pexpireat": ["@noise 9000000000000"],
   "del unlink": ["[ n% ]", "@ones"],
-  "exists touch watch": ["[ k% ]", "[ @noise ]"],
+  "exists touch watch": ["[ k% ]", "[ @noise ]", "@ids ".repeat(19) + "@ids"],
   "rename renamenx": ["@hash out"],
   "copy": ["@zset out REPLACE", "@ones out REPLACE"],
   "hset hmset": ["out [ f% v ]", "@hash [ m% w ]"],

@@ -4,6 +4,7 @@
 import type { PartitionId } from "../../base/ids.ts";
 import type { Failure, NodeService, ReadAnswer, RequestOptions } from "../../node/service.ts";
 import type { Key } from "../../store/types.ts";
+import { plainLength } from "../../store/mod.ts";
 
 export class BatchReads {
   readonly #service: NodeService;
@@ -31,7 +32,16 @@ export class BatchReads {
 
   /** The answers to all keys, if they fit `sizeBytesMax`. */
   async whole(sizeBytesMax: number): Promise<readonly (ReadAnswer | Failure)[] | undefined> {
-    return this.#keys.length === 0 ? [] : await this.#together(this.#keys, sizeBytesMax);
+    if (this.#keys.length === 0) return [];
+    const answers = await this.#together(this.#keys, sizeBytesMax);
+    // The partitions count stored bytes, and a compressed value may expand a thousandfold.
+    let plainBytes = 0;
+    for (const answer of answers ?? []) {
+      if (answer.ok && answer.record !== undefined) plainBytes += plainLength(answer.record.value);
+    }
+    if (plainBytes <= sizeBytesMax) return answers;
+    this.#release();
+    return undefined;
   }
 
   /**

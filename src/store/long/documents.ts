@@ -4,7 +4,7 @@ import { DOCUMENT_ITEM_WORK_BYTES } from "../../base/limits.ts";
 import type { ContentType } from "../types.ts";
 import { type Lists, makeEdits } from "./edits.ts";
 import { ItemList } from "./item_list.ts";
-import { documentOf, mayFitDocument } from "./layouts.ts";
+import { documentOf, mayFitDocument, measureDocumentWork } from "./layouts.ts";
 
 /** One version of a long value: the `base` lists with `edits` applied in order. */
 export interface LongVersion {
@@ -46,11 +46,7 @@ export class DocumentRenderer {
     let document: string | undefined;
     if (mayFitDocument(contentType, lists, sizeBytesMax)) {
       document = documentOf(contentType, lists, sizeBytesMax);
-      const itemsWorkBytes = lists.reduce(
-        (sum, list) => sum + (list ? list.itemBytes + list.size * DOCUMENT_ITEM_WORK_BYTES : 0),
-        0,
-      );
-      this.#workLeftBytes -= Math.max(itemsWorkBytes, document?.length ?? 0);
+      this.#workLeftBytes -= Math.max(measureDocumentWork(lists), document?.length ?? 0);
     }
     for (const fork of forks) fork?.release();
     return document;

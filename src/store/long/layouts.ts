@@ -17,6 +17,7 @@ import { NewItem, scoreAt } from "./draft.ts";
 import { type Lists, writeEdit, writeItem } from "./edits.ts";
 import type { ItemList } from "./item_list.ts";
 import { type Layout, type Pair, STREAM } from "./stream_layout.ts";
+import { DOCUMENT_ITEM_WORK_BYTES } from "../../base/limits.ts";
 
 const scratch = new NewItem();
 
@@ -173,6 +174,14 @@ export function mayFitDocument(
   const leastBytes = Math.max(size * ITEM_TEXT_BYTES_MIN, itemBytes - size * layout.slackBytes);
   const pagedBytes = layout.paged.reduce((sum, number) => sum + (lists[number]?.itemBytes ?? 0), 0);
   return leastBytes <= sizeBytesMax && pagedBytes <= ITEM_BYTES_RATIO_MAX * sizeBytesMax;
+}
+
+/** Returns the work of writing all items as a document, in bytes. */
+export function measureDocumentWork(lists: Lists): number {
+  return lists.reduce(
+    (sum, list) => sum + (list ? list.itemBytes + list.size * DOCUMENT_ITEM_WORK_BYTES : 0),
+    0,
+  );
 }
 
 /** All items as one document; undefined if it would be too long, or the type is not known. */

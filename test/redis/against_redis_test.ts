@@ -354,7 +354,7 @@ function sendToBoth(clients: readonly TestClient[], requests: readonly (readonly
   return Promise.all(clients.map(async (client) => (await client.pipeline(requests)).map(plain)));
 }
 
-for (const [documentSizeBytesMax, kind] of [[undefined, "short"]] as const) {
+for (const [documentSizeBytesMax, kind] of [[undefined, "short"], [0, "long"]] as const) {
   Deno.test({
     name: `a command on ${kind} structures touches a watched key only if it does so in Redis`,
     ignore: lacks("redis-server"),

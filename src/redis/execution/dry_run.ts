@@ -209,7 +209,14 @@ export class DryRun implements Structures {
   /** The results of operations; undefined if they are too much for one transaction: then nothing was done. */
   operate(operations: readonly TxnOperation[]): readonly TxnOperationResult[] | undefined {
     this.#lookAt(operations);
-    return this.#apply(operations);
+    // A read-only EXEC compares these revisions, which must show the edits of a long value too.
+    return this.#apply(operations)?.map((result, i) => {
+      const operation = operations[i];
+      const isEdited = operation.kind === "get" && this.#changes.has(operation.key);
+      return isEdited && result.kind === "get" && result.revision !== 0
+        ? { ...result, revision: NEXT_REVISION }
+        : result;
+    });
   }
 
   #lookAt(operations: readonly TxnOperation[]): void {

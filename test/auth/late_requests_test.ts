@@ -4,6 +4,8 @@ import { assert, assertEquals } from "@std/assert";
 import { REVOCATION_POLL_MS } from "../../src/auth/mod.ts";
 import { utf8Bytes } from "../../src/base/bytes.ts";
 import { preloadSchemaRoutes } from "../../src/http/app.ts";
+import { ROUTES } from "../../src/http/routes.ts";
+import { PARTITION } from "../http/fake_node.ts";
 import { GuardedNode, RW } from "./harness.ts";
 
 await preloadSchemaRoutes();
@@ -66,3 +68,30 @@ for (const tokens of [{}, { app: { roles: ["read"] } }, { app: { roles: RW, pref
     assertEquals((await reader.read()).done, true);
   });
 }
+
+const ADMIN_DOCUMENTS: Record<string, unknown> = {
+  "/cluster/members": { action: "drain", node: "n2" },
+  "/cluster/level": { action: "raise" },
+  "/cluster/replicas": { copies: 5 },
+  "/cluster/transfer": { partition: PARTITION, to: "n2" },
+  "/cluster/partitions/{partition}/move": { from: "n1", to: "n2" },
+  "/cluster/partitions/{partition}/transfer": { to: "n2" },
+  "/cluster/partitions/{partition}/zone": { preferredZone: "a" },
+  "/cluster/partitions/{partition}/abandon": {},
+};
+
+Deno.test("a token that lost the role admin cannot finish a request that changes the cluster", async () => {
+  const statuses: Record<string, number> = {};
+  for (const { path } of ROUTES.filter(({ role }) => role === "admin")) {
+    await using node = await GuardedNode.open({ app: { roles: ["read", "admin"] } });
+    const request = openRequest(node, path.replace("{partition}", `${PARTITION}`));
+    node.setTokens({ app: { roles: ["read"] } });
+    request.send(ADMIN_DOCUMENTS[path]);
+    request.close();
+    statuses[path] = (await request.response).status;
+  }
+  assertEquals(
+    statuses,
+    Object.fromEntries(Object.keys(ADMIN_DOCUMENTS).map((path) => [path, 403])),
+  );
+});

@@ -65,7 +65,7 @@ export const NO_USAGE: TxnUsage = { workSizeBytes: 0, answerSizeBytes: 0 };
  * the parts together need more than the limits.
  */
 export function allot(needs: readonly TxnUsage[], whole: TxnLimits): TxnUsage[] | undefined {
-  const spare = (name: keyof TxnUsage) => {
+  const spare = (name: "workSizeBytes" | "answerSizeBytes") => {
     const neededBytes = needs.reduce((sum, need) => sum + need[name], 0);
     return Math.floor((whole[`${name}Max`] - neededBytes) / needs.length);
   };
@@ -75,4 +75,18 @@ export function allot(needs: readonly TxnUsage[], whole: TxnLimits): TxnUsage[] 
     workSizeBytes: workSizeBytes + work,
     answerSizeBytes: answerSizeBytes + answer,
   }));
+}
+
+/**
+ * Reduces the needs by as many bytes of documents as the response has no room for, starting with
+ * the last part. A document never makes a transaction fail: its record is returned without it.
+ */
+export function withoutExcessDocuments(needs: readonly TxnUsage[], whole: TxnLimits): TxnUsage[] {
+  const neededBytes = needs.reduce((sum, need) => sum + need.answerSizeBytes, 0);
+  let excessBytes = Math.max(0, neededBytes - whole.answerSizeBytesMax);
+  return needs.toReversed().map(({ workSizeBytes, answerSizeBytes, documentsSizeBytes = 0 }) => {
+    const droppedBytes = Math.min(excessBytes, documentsSizeBytes);
+    excessBytes -= droppedBytes;
+    return { workSizeBytes, answerSizeBytes: answerSizeBytes - droppedBytes };
+  }).reverse();
 }

@@ -37,6 +37,7 @@ export class Work {
   #rangeKeys = 0;
   #workBytes = 0;
   #answerBytes = 0;
+  #documentsBytes = 0;
   /** Records of long values in the answer, with the version that each was read at. */
   readonly #longRecords: { record: { value: StoredValue } & RecordView; version: LongVersion }[] =
     [];
@@ -48,7 +49,9 @@ export class Work {
 
   /** The bytes counted so far, including those that exceeded a limit. */
   get usage(): TxnUsage {
-    return { workSizeBytes: this.#workBytes, answerSizeBytes: this.#answerBytes };
+    const usage = { workSizeBytes: this.#workBytes, answerSizeBytes: this.#answerBytes };
+    const documentsSizeBytes = this.#documentsBytes;
+    return documentsSizeBytes === 0 ? usage : { ...usage, documentsSizeBytes };
   }
 
   /** Counts bytes that are read or written to compute something; false if there are too many. */
@@ -83,6 +86,7 @@ export class Work {
       if (document === undefined) continue;
       record.value = document;
       this.#answerBytes += document.length;
+      this.#documentsBytes += document.length;
     }
   }
 

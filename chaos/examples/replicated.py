@@ -1,9 +1,9 @@
-"""A store on several nodes, in Python: the first leads, the others have copies.
+"""Example primary-backup store in Python: the first node is the leader, and the others are replicas.
 
     replicated.py PORT PEERS DATA [--read-copies]
 
-Writes go through the leader, which answers and then hands them on. With --read-copies a node answers reads from its own
-copy: that is faster, and wrong, for a copy may be older than what a client has seen elsewhere.
+Requests go through the leader, which acknowledges a write and then replicates it. With --read-copies, each node
+serves reads from its local replica. That is faster but not linearizable, because a replica may be stale.
 """
 
 import json
@@ -20,7 +20,7 @@ peers = [peer for peer in sys.argv[2].split(",") if peer]
 log_path = os.path.join(sys.argv[3], "log")
 reads_copies = "--read-copies" in sys.argv
 
-# The bench gives every address of an earlier node a lower port, whoever dials it.
+# The chaos runner allocates ports in node order, so every node agrees on which port is the lowest.
 leader = min(peers + [f"127.0.0.1:{port}"], key=lambda address: int(address.split(":")[1]))
 leads = leader.endswith(f":{port}")
 
@@ -42,7 +42,7 @@ log = open(log_path, "a")
 
 
 def keep(key, value):
-    """Makes a write durable, then visible. Call it with the lock."""
+    """Makes a write durable, then visible. The caller must hold the lock."""
     log.write(json.dumps([key, value]) + "\n")
     log.flush()
     os.fsync(log.fileno())
@@ -56,7 +56,7 @@ def send(address, method, path, body=None):
 
 
 def hand_on():
-    """Sends writes to the other nodes, in order. One that is away misses them: copies are only copies."""
+    """Sends writes to the other nodes in order. A node that is unreachable misses them."""
     while True:
         path, body = copies.get()
         for peer in peers:
@@ -79,7 +79,7 @@ class Handler(BaseHTTPRequestHandler):
         except urllib.error.HTTPError as error:
             self.answer(error.code, error.read())
         except OSError:
-            self.answer(504)  # The leader may have done it.
+            self.answer(504)  # The leader may have applied the request.
 
     def do_GET(self):
         if self.path == "/health":
@@ -101,7 +101,7 @@ class Handler(BaseHTTPRequestHandler):
             copies.put((self.path, body))
         self.answer(status)
 
-    def do_POST(self):  # A copy, from the leader.
+    def do_POST(self):  # A replicated write from the leader.
         body = self.rfile.read(int(self.headers["Content-Length"]))
         with lock:
             keep(self.path, json.loads(body))

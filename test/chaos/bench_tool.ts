@@ -1,4 +1,4 @@
-// Runs the bench as a user does, and finds every process that belongs to one run of it.
+// Test helper that runs `deno task chaos` as a child process and finds all processes of that run.
 
 import { fileURLToPath } from "node:url";
 
@@ -10,9 +10,9 @@ import { until } from "../../scripts/support/wait.ts";
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const PRINT_TIMEOUT_MS = 60_000;
 
-/** One `deno task chaos`, with a directory of its own as `--out`. */
+/** One invocation of `deno task chaos`, with a temporary directory as `--out`. */
 export class BenchTool {
-  /** Temporary; its name is in the command line of every process of the run. */
+  /** Temporary directory. Its name appears in the command line of every process of the run. */
   readonly dir = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
   readonly child: Deno.ChildProcess;
   #output = "";
@@ -20,7 +20,8 @@ export class BenchTool {
 
   constructor(args: readonly string[]) {
     this.child = new Deno.Command("env", {
-      // `nohup` and background jobs of a script ignore these; what a test starts must not inherit that.
+      // Restore default handlers, because `nohup` and background jobs make children ignore these
+      // signals.
       args: [
         "--default-signal=INT,HUP",
         Deno.execPath(),
@@ -47,7 +48,7 @@ export class BenchTool {
     return this.#output;
   }
 
-  /** The process that runs the bench itself. */
+  /** Returns the PID of the process that runs `chaos/main.ts`. */
   runner(): number {
     const found = processesWith(this.dir).find(({ command }) => / chaos\/main\.ts /.test(command));
     if (found === undefined) throw new Error(`no runner: ${this.#output}`);
@@ -58,20 +59,20 @@ export class BenchTool {
     await until(`it prints ${text}`, PRINT_TIMEOUT_MS, () => this.#output.includes(text));
   }
 
-  /** Resolves when it has ended by itself. */
+  /** Waits for the process to exit and returns its exit code and output. */
   async ended(): Promise<{ readonly code: number; readonly output: string }> {
     const { code } = await this.child.status;
     await this.#collected;
     return { code, output: this.#output };
   }
 
-  /** Ends whatever is left, and removes the directory. */
+  /** Kills any remaining processes and removes the directory. */
   async dispose(): Promise<void> {
     for (const { pid } of processesWith(this.dir)) {
       try {
         Deno.kill(pid, "SIGKILL");
       } catch {
-        // It ended by itself.
+        // The process has already exited.
       }
     }
     await this.child.status;

@@ -1,4 +1,4 @@
-// Every part of a run comes to its end.
+// Tests of the shutdown watchdog.
 
 import { assertRejects } from "@std/assert";
 import { bounded } from "../../chaos/bounded.ts";

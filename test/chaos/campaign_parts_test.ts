@@ -1,4 +1,4 @@
-// Campaigns without running any: plans, what is left, verdicts, the overview.
+// Tests of campaign planning, resumption, verdicts and the overview page, without executing runs.
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import {

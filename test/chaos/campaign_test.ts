@@ -1,5 +1,5 @@
-// A short campaign for real: Pontoon holds while its nodes are killed, each system that is wrong on purpose is caught,
-// and every run leaves a whole report and no process.
+// End-to-end tests of short campaigns: Pontoon passes under kills, every deliberately buggy system
+// is caught, and each run leaves a complete report and no processes.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { WRONG_SYSTEMS } from "../../chaos/systems/mod.ts";
@@ -56,7 +56,7 @@ Deno.test("a campaign: pontoon holds while nodes are killed, and the canary is c
     ) {
       assert(Deno.statSync(`${run}/${file}`).size > 0, `${file} is empty`);
     }
-    // Another reader of the history judges as the bench did.
+    // The standalone checker reaches the same verdict from the history file.
     const history = parseHistory(Deno.readTextFileSync(`${run}/history.ndjson`));
     assertEquals(check(history.operations, kv()).verdict, "linearizable");
   });
@@ -65,7 +65,7 @@ Deno.test("a campaign: pontoon holds while nodes are killed, and the canary is c
 Deno.test("workloads with judges of their own hold on a cluster that nothing breaks", async () => {
   const workloads = ["ttl", "lock", "scan", "watch"];
   const what = ["--workload", workloads.join(), "--nemesis", "none", "--canary", "none"];
-  // Twice as long as it takes to have seen enough of each kind of operation.
+  // Twice the time needed to pass the coverage check of each operation kind.
   await bench([...what, "--time-limit", "2s", "--rate", "400"], (_dir, { code, output }) => {
     assertEquals(code, 0, output);
     assertStringIncludes(output, "4 of 4 runs came out as they should");

@@ -1,4 +1,4 @@
-// What continuous integration is told of runs.
+// Tests of the JUnit report and the GitHub job summary.
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { junitXml, summaryTable } from "../../chaos/report/ci.ts";

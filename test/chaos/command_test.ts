@@ -1,4 +1,4 @@
-// The bench's command line: what it asks for, what it refuses.
+// Tests of the chaos runner's command-line parser.
 
 import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { type Command, parseCommand, UsageError } from "../../chaos/command.ts";
@@ -34,7 +34,7 @@ Deno.test("a program gets short runs in turn, until one shows what is wrong", ()
     runs.map(({ nemeses }) => nemeses.join("+")).join(),
     "slow,kill,partition-leader,kill+partition,kill+slow,pause+partition",
   );
-  // With all that goes on between them they take a minute.
+  // With startup and checking, the series takes about a minute.
   assert(runs.reduce((sum, { timeLimitMs }) => sum + timeLimitMs, 0) <= 45_000);
   assertEquals(runsOf("--system deno-kv").runs.map(({ nemeses }) => nemeses), [["kill"]]);
   const one = parseCommand(["--system", "cmd:./store {port}", "--nodes", "1"], () => 1);

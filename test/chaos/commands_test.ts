@@ -1,4 +1,4 @@
-// Faults made of the user's own commands.
+// Tests of user-defined nemeses (`--fault`).
 
 import { assertEquals, assertRejects, assertStringIncludes, assertThrows } from "@std/assert";
 import { commandNemesis } from "../../chaos/nemeses/commands.ts";

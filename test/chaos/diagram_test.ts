@@ -1,3 +1,5 @@
+// Tests of the SVG sequence diagram.
+
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import {
   type DiagramMark,

@@ -1,10 +1,10 @@
-// What etcd's answers mean to the bench's clients.
+// Tests of the etcd adapter against a stub server.
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { etcdStore } from "../../chaos/systems/foreign/etcd_store.ts";
 import { type Operation, StoreError } from "../../chaos/systems/key_api.ts";
 
-/** What the store makes of `answer` to a transaction of `operations`. */
+/** Runs a transaction of `operations` against a stub that responds with `answer`. */
 async function transactWith(answer: unknown, operations: readonly Operation[]) {
   await using server = Deno.serve(
     { hostname: "127.0.0.1", port: 0, onListen: () => {} },
@@ -14,7 +14,8 @@ async function transactWith(answer: unknown, operations: readonly Operation[]) {
 }
 
 Deno.test("etcdStore() gives no revision to a transaction that changed nothing", async () => {
-  // The header holds that of the write before: as its own it would belong to two transactions.
+  // The header holds the previous write's revision, which must not be reported for two
+  // transactions.
   const operations = [{ op: "get", key: "a" }, { op: "delete", key: "b" }] as const;
   const header = { revision: "229" };
   const idle = { response_delete_range: {} };
@@ -35,7 +36,7 @@ Deno.test("etcdStore() gives no revision to a transaction that changed nothing",
 
 Deno.test("etcdStore() refuses the comparison that etcd understands differently, and sends nothing", async () => {
   const unlike = { key: "a", op: "!=", text: "1" } as const;
-  // No server listens there: what is sent fails with another error.
+  // Nothing listens on this port, so sending the request would fail with a different error.
   const store = etcdStore("127.0.0.1:1");
   await assertRejects(() => store.transact([unlike], [{ op: "get", key: "a" }], []), StoreError);
 });

@@ -1,5 +1,5 @@
-// The systems that people run, behind the bench: another node takes over for one that is killed, and a bench that is killed
-// leaves nothing of them behind.
+// Tests of the external systems: each fails over when its leader is killed, and leaves no processes
+// when the runner is killed.
 
 import { assertEquals } from "@std/assert";
 import { shardsIn } from "../../chaos/systems/foreign/redis_cluster.ts";
@@ -15,7 +15,10 @@ const SYSTEMS: Readonly<Record<string, Need>> = {
   "etcd": "etcd",
 };
 
-/** A bench of its own: writes, kills the leader, writes on, pauses a node, and waits for its end. */
+/**
+ * Returns a runner script that writes, kills the leader, writes again, pauses a node and then
+ * idles.
+ */
 function benchOf(name: string, dir: string): string {
   const module = (path: string) => JSON.stringify(new URL(path, ROOT).href);
   return `

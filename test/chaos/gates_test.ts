@@ -1,4 +1,4 @@
-// A node that ends by itself: for its disk's sake it may, for anything else the run must not pass as good.
+// Tests of the coverage check for unexpected node exits: only a disk fault may cause one.
 
 import { assertEquals } from "@std/assert";
 import { gatesOf } from "../../chaos/gates.ts";

@@ -1,4 +1,4 @@
-// Histories as files: what the recorder writes, the checker and Jepsen's readers can read.
+// Tests of the history file formats (NDJSON and Jepsen's EDN) and of the server-sent events parser.
 
 import { assertEquals } from "@std/assert";
 import { check, kv, parseHistory } from "../../checker/mod.ts";

@@ -1,4 +1,5 @@
-// What makes a run good, bad or worthless: gates, the workloads' own judges, and how they come together.
+// Tests of how a run gets its verdict: coverage checks, the workloads' own checkers, and their
+// combination.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { gatesOf } from "../../chaos/gates.ts";
@@ -23,7 +24,7 @@ function runOf(workload: string): WorkloadRun {
   });
 }
 
-/** Calls one after the other; `atMs` and `doneMs` from `times`. */
+/** Builds sequential calls, taking `atMs` and `doneMs` from `times`. */
 function callsOf(
   steps: readonly (readonly [kind: string, input: unknown, outcome: Outcome])[],
   times: readonly (readonly [atMs: number, doneMs: number])[] = [],
@@ -173,12 +174,12 @@ Deno.test("ttl: gone too early is a flaw; still there late is one only in quiet 
   assertEquals(flaws(gone, 1000, [clock("clock-jump", "n1")]), 1);
   assertEquals(flaws(gone, 1000, [clock("clock-drift", "n1")]), 0);
   assertEquals(flaws(gone, 1000, [clock("clock-drift", "n1")], [60]), 0);
-  // Seen in time, but perhaps held while the clock still lied; in one partition of two.
+  // The election may have happened during the drift, or happened in only one of two partitions.
   assertEquals(flaws(gone, 1000, [clock("clock-drift", "n1")], [90]), 0);
   assertEquals(flaws(gone, 1000, [clock("clock-drift", "n1")], [1500, 60]), 0);
   assertEquals(flaws(gone, 1000, [clock("clock-drift", "n1")], [1500, 1600]), 1);
   assertEquals(flaws(gone, 500, [clock("clock-jump", "n1"), clock("clock-strobe", "n2")]), 0);
-  // What a leader elected by late votes had lost, the next one makes good.
+  // Time lost by a leader that was elected with delayed votes is recovered at the next election.
   const stall: Fault = { ...KILL, kind: "stall", atMs: 20, untilMs: 80 };
   assertEquals(flaws(gone, 1000, [stall], [60]), 1);
   assertEquals(flaws(gone, 1000, [stall], [60, 2600]), 1);
@@ -227,7 +228,7 @@ Deno.test("ttl: a read that shows the value of a client that took the key says n
       ["take", put(2, { ifNoneMatch: "*" }), ok({ status: 201, revision: 2 })],
       ["read", { f: "get", key: "t1" }, ok({ status: 200, revision: value, value })],
     ], [[0, 10], [2901, 2929], [2900, 2930]]);
-    // The last two overlap.
+    // The last two calls overlap.
     return [calls[0]!, calls[1]!, { ...calls[2]!, call: calls[1]!.call - 0.5 }];
   };
   const flawsOf = (value: number) =>
@@ -249,7 +250,7 @@ Deno.test("lock: without places in a log, writes are in order if none was sent a
   };
   const flawsOf = (...steps: ReturnType<typeof hold>[]) =>
     runOf("lock").conclude!({ calls: callsOf(steps), faults: [], elections: [] }).flaws;
-  // The first to ask was served last.
+  // The client that called first acquired the lock last.
   assertEquals(flawsOf(hold(9, 200), hold(5, 20)), []);
   assertEquals(flawsOf(hold(9, 20), hold(5, 200)).length, 1);
 });
@@ -274,14 +275,14 @@ Deno.test("scan: a page is taken apart into reads of every key that it covers", 
     ] as const;
   const whole = callsOf([put("scan-3"), page(null, ["scan-3"], null)]);
   const reads = run.operations!(whole).filter(({ input }) => (input as { f: string }).f === "get");
-  // Two keys make eight that are scanned.
+  // The workload scans four times the configured two keys.
   assertEquals(reads.length, 8);
   assert(reads.every(({ applied, partition }) => partition === undefined || applied === 5));
   assertEquals(
     await verdictOf(run, { calls: whole, faults: [], elections: [] }, false),
     "linearizable",
   );
-  // A key that is there throughout and that no page shows.
+  // This key exists throughout the scan, but no page returns it.
   const missed = callsOf(
     [put("scan-3"), page(null, ["scan-1", "scan-2"], "c"), page("scan-2", [], null)]
       .concat([put("scan-1"), put("scan-2")]),
@@ -346,7 +347,7 @@ Deno.test("list-append: a read that missed a finished append is a flaw, whoever 
   assertEquals(flaws[0]!.calls, [6, 0]);
 });
 
-/** A call of a client of its own, from one place to another. */
+/** Builds a call of a separate client that spans the given history positions. */
 function spanning(
   [call, returned]: readonly [number, number],
   input: unknown,
@@ -376,7 +377,7 @@ Deno.test("txn: transactions that missed each other's writes are a violation, to
   const { flaws } = await judge(runOf("txn"), evidence, false);
   assertStringIncludes(flaws[0]!.message, "G2-item");
   assertEquals(new Set(flaws[0]!.calls), new Set([0, 1]));
-  // One after the other, the second sees the first and takes its other branch.
+  // In a serial order, the second transaction sees the first and takes its `else` branch.
   const legal = calls.with(
     1,
     spanning(
@@ -439,7 +440,7 @@ Deno.test("counter: a lost addition and one that counts twice are flaws, one of 
   const told = (one: object, output: number) => ({ ...one, outcome: { type: "ok", output } });
   const twins = [told(add(1, 3, 1), 2), told(add(2, 4, 1), 2)];
   assertEquals(flaws(...twins), ["c: additions share the sum 2"]);
-  // Side by side, either may have been first.
+  // Concurrent reads may be linearized in either order.
   assertEquals(flaws(...added, read(7, 10, 5), read(8, 9, 3)), []);
 });
 

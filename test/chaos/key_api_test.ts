@@ -1,4 +1,4 @@
-// The clients' API in front of another store: what it asks of the store, and what it tells clients.
+// Tests of the key API adapter against stub stores.
 
 import { assertEquals } from "@std/assert";
 import {

@@ -1,5 +1,5 @@
-// The links' proxy as the process that it is, in front of plain TCP servers: what each effect does to bytes, order,
-// frames and connections, and that nothing of it stays after the heal.
+// Tests of the link proxy process with plain TCP servers: each effect's impact on bytes, order,
+// frames and connections, and recovery after healing.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { FRAME_HEADER_BYTES, FrameSplitter } from "../../chaos/links/frames.ts";
@@ -11,7 +11,7 @@ import { FrameType } from "../../src/transport/frame.ts";
 const PLAIN: Link = { from: "client", to: "n1" };
 const FRAMED: Link = { from: "n1", to: "n2" };
 
-/** A server that gathers what comes, connection by connection, and echoes it where it is told to. */
+/** A TCP server that records the data of each connection and optionally echoes it. */
 class Server implements AsyncDisposable {
   readonly received: Uint8Array[][] = [];
   readonly #listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
@@ -26,7 +26,7 @@ class Server implements AsyncDisposable {
     return `127.0.0.1:${this.#listener.addr.port}`;
   }
 
-  /** All bytes of one connection. */
+  /** Returns all bytes received on one connection. */
   bytes(connection: number): Uint8Array {
     const pieces = this.received[connection] ?? [];
     const whole = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.length, 0));
@@ -59,13 +59,13 @@ class Server implements AsyncDisposable {
         if (echo) await connection.write(buffer.subarray(0, count));
       }
     } catch {
-      // Reset, or the test is over.
+      // The connection was reset, or the test has ended.
     }
     this.#open.delete(connection);
     try {
       connection.close();
     } catch {
-      // Closed at the end of the test.
+      // The connection was already closed by disposal.
     }
   }
 
@@ -227,7 +227,7 @@ Deno.test("a slow link is late by at least its delay, and by its bandwidth", asy
   const startMs = performance.now();
   await connection.write(new Uint8Array(10_000));
   await receive(connection, 10_000);
-  // There and back: two delays, and the transfer of 10,000 bytes at least once.
+  // A round trip incurs the delay twice.
   assert(performance.now() - startMs >= 2 * 60, `${performance.now() - startMs} ms`);
   assertEquals((await bench.links.counters([PLAIN])).delayedBytes, 20_000);
 });
@@ -267,7 +267,7 @@ Deno.test("only Raft frames are repeated, whole, at once or on a later connectio
         await new Promise((resolve) => setTimeout(resolve, 2));
       }
     } catch {
-      // The link was reset, as it is meant to be.
+      // The effect resets the link periodically.
     }
     const { repeatedFrames, lateFrames } = await links.counters([FRAMED]);
     return repeatedFrames > 5 && lateFrames > 5;
@@ -281,7 +281,7 @@ Deno.test("only Raft frames are repeated, whole, at once or on a later connectio
       const times = (seen.get(found) ?? 0) + 1;
       seen.set(found, times);
       if (type !== FrameType.Raft) assertEquals(times, 1, `frame ${found} of type ${type}`);
-      // What this connection's dialler sent comes in order; what is from another is older than all of it.
+      // This connection's own frames arrive in order. Replayed frames are older than all of them.
       if (own.length > 0 && found < own[0]!) continue;
       own.push(found);
       assert(found >= last, `frame ${found} after ${last}`);

@@ -1,4 +1,4 @@
-// What a run looks like while it goes on, on a terminal and without one.
+// Tests of the live progress display, with and without a terminal.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { LiveView, plainLine, recentRate, terminalLines } from "../../chaos/live/live_view.ts";

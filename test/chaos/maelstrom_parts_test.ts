@@ -1,4 +1,4 @@
-// The parts of a Maelstrom run by themselves: exact numbers, neighbours, the network, the services and how weak they are.
+// Unit tests of the Maelstrom support: large integers, topologies, services, the network and flags.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { type Command, parseCommand, UsageError } from "../../chaos/command.ts";
@@ -59,7 +59,7 @@ Deno.test("codes are definite as the protocol says", () => {
   assert(!isDefinite(1000));
 });
 
-/** A service as a client sees it. */
+/** Returns read, write and cas functions for one client of a service. */
 function clientOf(service: Service, client: string) {
   return {
     read: (key: string) => {

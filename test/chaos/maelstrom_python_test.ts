@@ -1,4 +1,4 @@
-// Nodes in Python that speak Maelstrom's protocol: the right ones hold, each known mistake is found and named.
+// Runs the Python Maelstrom nodes: correct nodes pass, and each injected bug is found and reported.
 
 import { testNodes } from "./maelstrom_run.ts";
 

@@ -1,4 +1,4 @@
-// Runs of nodes that speak Maelstrom's protocol, in this process: one, or a test for each known mistake.
+// Test helpers that run Maelstrom nodes with an in-process chaos runner.
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { DEFAULTS, type MaelstromOptions } from "../../chaos/maelstrom/options.ts";
@@ -7,7 +7,7 @@ import type { RunRecord } from "../../chaos/run_record.ts";
 import { lacks } from "../support/needs.ts";
 import { runEnough } from "./run_enough.ts";
 
-/** Of the folder that holds the nodes of these tests. */
+/** Directory of the test nodes. */
 export const NODES = decodeURIComponent(new URL("./maelstrom", import.meta.url).pathname);
 
 export function runNodes(
@@ -24,7 +24,7 @@ export function runNodes(
   });
 }
 
-/** Workload, mistake, what the verdict says; without a mistake it must hold. */
+/** A test case: workload, injected bug and expected reason. With no bug (""), the run must pass. */
 export type NodeCase = readonly [
   workload: string,
   mistake: string,

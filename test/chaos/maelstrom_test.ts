@@ -1,5 +1,5 @@
-// Nodes in JavaScript that speak Maelstrom's protocol: the right ones hold, each known mistake is found and named, and what
-// is no message is told as that.
+// Runs the JavaScript Maelstrom nodes: correct nodes pass, each injected bug is found, and protocol
+// errors are reported as such.
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { DEFAULTS } from "../../chaos/maelstrom/options.ts";
@@ -18,7 +18,7 @@ testNodes("node", "node.cjs", [
   }],
   ["lin-kv", "", "linearizable"],
   ["lin-kv", "stale", "impossible"],
-  // What is kept by a service outlives a node.
+  // State that is stored in a service survives node kills.
   ["lin-kv", "", "linearizable", {
     nemeses: ["kill"],
     timeLimitMs: 3000,

@@ -1,5 +1,5 @@
-// Nemeses on a real cluster under load: each bites, each is healed, and what was acknowledged is still there in the
-// end.
+// Runs the nemeses against a real cluster under load. Each must take effect and heal, and no
+// acknowledged write may be lost.
 
 import { assert, assertEquals } from "@std/assert";
 import { NEMESES } from "../../chaos/nemeses/mod.ts";
@@ -13,19 +13,21 @@ import { testSeed } from "../support/seed.ts";
 const SEED = testSeed();
 const READY_TIMEOUT_MS = 30_000;
 const FAULT_MS = 500;
-/** A client has to run into the fault, on a machine that may be busy. */
+/** Time allowed for a fault to take effect on a busy machine. */
 const BITE_TIMEOUT_MS = 10_000;
-/** Between two writes: enough for every fault to be met, and the nodes have time for the rest. */
+/**
+ * Pause between writes: short enough to hit every fault, long enough to leave the nodes CPU time.
+ */
 const PAUSE_MS = 40;
 
-/** In an order in which each leaves the next something to break. */
+/** Nemeses, ordered so that each finds something to act on. */
 const NAMES = [
   ...["pause-leader", "power-cut", "failing-sync", "damage-flip", "transfer", "move"],
   ...["partition-leader", "slow", "flaky", "repeat", "clients"],
   ...["clock-jump", "clock-strobe", "full-disk", "slow-disk", "swizzle"],
 ];
 
-/** Writes keys that no other client writes, each once, through all nodes in turn. */
+/** Client that writes unique keys, round-robin through all nodes. */
 class Writer {
   readonly acknowledged: string[] = [];
   #stopped = false;
@@ -43,7 +45,7 @@ class Writer {
         await response.body?.cancel();
         if (response.ok) this.acknowledged.push(key);
       } catch {
-        // Its outcome is unknown.
+        // The outcome is unknown, so the key is not checked.
       }
       await sleep(PAUSE_MS);
     }

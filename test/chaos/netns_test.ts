@@ -1,5 +1,5 @@
-// Real network namespaces: packets vanish where they are to, and nothing of it stays on the machine, not even after a
-// bench that was killed.
+// Tests of network namespace faults: packets are dropped as configured, and all resources are
+// removed, even after the runner was killed.
 
 import { assert, assertEquals } from "@std/assert";
 import { NEMESES } from "../../chaos/nemeses/mod.ts";
@@ -21,7 +21,7 @@ function isNoRoot(): boolean {
   return obstacle !== undefined;
 }
 
-/** Names of namespaces, links and tables that a bench may have made. */
+/** Lists the namespaces, interfaces and nftables tables that any runner has created. */
 async function named(): Promise<string[]> {
   const said = await Promise.all([
     run("ip", ["netns", "list"]),
@@ -59,7 +59,7 @@ Deno.test({
         await strike(system, name);
         await system.ready(READY_TIMEOUT_MS);
       }
-      // A client cut off from a node gets nowhere.
+      // A client that is partitioned from a node times out.
       const [node] = system.nodes;
       await system.links!.set([{ from: "client", to: node!.name }], { kind: "blackhole" });
       const cut = await fetch(`http://${node!.http}/key/k`, { signal: AbortSignal.timeout(500) })

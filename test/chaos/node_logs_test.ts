@@ -1,5 +1,5 @@
-// Damage that a node finds is a violation unless the bench did it: the others may hold every write, so that no client
-// could tell.
+// Tests of node log scanning. Corruption that no nemesis caused is a violation, even if replication
+// hides it from clients.
 
 import { assertEquals } from "@std/assert";
 import {

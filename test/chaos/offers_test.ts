@@ -1,11 +1,11 @@
-// What a program offers is told by its own answers, and decides what its clients do.
+// Tests of feature detection and of the workload selection that depends on it.
 
 import { assertEquals } from "@std/assert";
 import { offersOf } from "../../chaos/contract.ts";
 import type { System } from "../../chaos/types.ts";
 import { revealing } from "../../chaos/workloads/mod.ts";
 
-/** A store in memory that knows conditions, or does not look at them. */
+/** Returns the handler of an in-memory store that either enforces or ignores conditions. */
 function store(hasConditions: boolean) {
   const keys = new Map<string, { readonly value: unknown; readonly revision: number }>();
   let last = 0;

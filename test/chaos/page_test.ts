@@ -1,4 +1,5 @@
-// The bench's pages in a real browser: they start without errors and without a network, and show what they should.
+// Browser tests of the report pages: they load without errors or network access and show the
+// expected content.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import type { Page } from "playwright-core";
@@ -41,7 +42,7 @@ const FAULT: Fault = {
   detail: "1 process is gone",
 };
 
-/** Ten seconds of four clients; with `stale`, one read that no order explains. */
+/** Builds a 10 s record of four clients. With `stale`, it contains one stale read. */
 async function recordOf(stale: boolean): Promise<RunRecord> {
   const calls: RecordedCall[] = [];
   let sequence = 0;
@@ -127,7 +128,7 @@ function withPage(html: string, body: (page: Page) => Promise<void>): Promise<vo
   });
 }
 
-/** How many pixels of a canvas have been painted. */
+/** Returns the number of painted pixels of a canvas. */
 function painted(page: Page, id: string): Promise<number> {
   return evaluate(
     page,
@@ -153,7 +154,7 @@ Deno.test({
       for (const id of ["faults", "leaders", "throughput", "latency", "calls"]) {
         assert(await painted(page, id) > 500, `${id} is empty`);
       }
-      // What can be seen; the text of scripts is part of the body's text too.
+      // Use `innerText`, because `textContent` would include the scripts.
       const text = await page.locator("body").innerText();
       for (const words of ["n2, <b>", "1 process is gone", "the nemesis kill bit", "--seed 1"]) {
         assertStringIncludes(text, words);
@@ -205,7 +206,7 @@ Deno.test({
       assertStringIncludes(await page.textContent(".why") ?? "", "cannot be linearized");
       const data = JSON.parse(await page.textContent("#data") ?? "{}");
       assert(data.marks.length > 0);
-      // The write that was overwritten long ago is not needed to see it.
+      // The minimal counterexample omits the write that was overwritten long before.
       const rows = await page.locator("#account tbody tr").allInnerTexts();
       assertEquals(rows.length, 2);
       assertStringIncludes(rows.at(-1)!, "impossible: by then it was");

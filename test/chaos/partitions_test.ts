@@ -1,4 +1,4 @@
-// The shapes of partitions, as graphs: which node hears which.
+// Tests of the partition shapes as connectivity graphs.
 
 import { assert, assertEquals } from "@std/assert";
 import { type Cut, SHAPES } from "../../chaos/nemeses/partitions.ts";
@@ -7,7 +7,7 @@ import { testSeed } from "../support/seed.ts";
 
 const SEED = testSeed();
 
-/** The nodes with which `name` still exchanges messages, itself counted. */
+/** Returns the nodes that `name` can reach in both directions, including itself. */
 function circle(names: readonly string[], { links }: Cut, name: string): string[] {
   const cut = (from: string, to: string) => links.some((one) => one.from === from && one.to === to);
   return names.filter((other) => other === name || (!cut(name, other) && !cut(other, name)));

@@ -1,5 +1,5 @@
-// Programs that are given by their command line: how it is read, what becomes of the processes it starts, and what the
-// bench says of stores in Python, right ones, wrong ones and those that speak something else.
+// Tests of `cmd:` systems: command-line splitting, process tree management, and verdicts on
+// correct, buggy and non-conforming Python stores.
 
 import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import type { RunOptions } from "../../chaos/options.ts";
@@ -94,7 +94,7 @@ Deno.test("leaderIn() reads names, numbers, addresses and plain answers", () => 
   assertStringIncludes(error.message, '{"role":"follower"}');
 });
 
-/** Runs `use` on a system that is not started yet; ends it whatever happens. */
+/** Runs `use` on a system that has not been started, and always stops the system afterwards. */
 async function withSystem(
   command: string,
   nodes: number,
@@ -110,7 +110,7 @@ async function withSystem(
   }
 }
 
-/** A store that answers 200 to everything, printing on the way. */
+/** A server that responds 200 to every GET and prints 1 MB each time. */
 const SERVER = `
 import http.server, sys
 class H(http.server.BaseHTTPRequestHandler):
@@ -126,8 +126,8 @@ Deno.test({
   async fn() {
     const dir = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
     Deno.writeTextFileSync(`${dir}/a server.py`, SERVER);
-    // The first process ends soon; the server is in a session of its own, and shows no environment, as programs that
-    // write a title over it.
+    // The root process exits soon. The server runs in a new session without the environment marker,
+    // like a program that overwrites its environment with a process title.
     const command =
       `sh -c 'env -i PATH="$PATH" HOME="$HOME" setsid python3 "$0" "$1" & sleep 1; exit 0' ` +
       `"${dir}/a server.py" {port}`;
@@ -139,7 +139,7 @@ Deno.test({
           fetch(`http://${node!.http}/`, { signal: AbortSignal.timeout(timeoutMs) })
             .then(async (response) => (await response.text(), true), () => false);
         await until("it answers", 20_000, () => ask());
-        // Far more than a pipe holds.
+        // These requests print far more than a pipe buffer holds.
         for (let i = 0; i < 4; i++) assert(await ask());
         assert(node!.running);
         await system.pause(node!);
@@ -213,7 +213,7 @@ function judged(options: Partial<RunOptions>): Promise<RunRecord> {
   });
 }
 
-/** The first program in Python that the manual shows, in a file. */
+/** Writes the first Python example of the README to a file and returns its path. */
 function manualStore(change: (source: string) => string = (source) => source): string {
   const manual = Deno.readTextFileSync(`${ROOT}chaos/README.md`);
   const path = Deno.makeTempFileSync({ prefix: "pontoon store ", suffix: ".py" });
@@ -305,7 +305,7 @@ for (const [flag, expected] of [["--read-copies", false], ["", true]] as const) 
     async fn() {
       const program = `${ROOT}chaos/examples/replicated.py`;
       const system = `cmd:python3 ${program} {port} {peers} {data} ${flag}`;
-      // The first violation ends a run.
+      // The long time limit is not reached, because the first violation ends the run.
       const time = expected ? {} : { timeLimitMs: 20_000 };
       const { valid, reason } = await judged({ system, ready: "/health", ...time });
       assertEquals(valid, expected, reason);

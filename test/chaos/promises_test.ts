@@ -1,4 +1,4 @@
-// Stores that promise less than linearizability are held to what they promise, and to no more.
+// Tests of `--consistency`: a history is checked against exactly the requested weaker model.
 
 import { assertEquals } from "@std/assert";
 import type { Json } from "../../checker/mod.ts";
@@ -20,7 +20,10 @@ function runOf(promise: string) {
   });
 }
 
-/** One after the other: [process, key, the value that is put], or [process, key, "read", what it gives]. */
+/**
+ * Builds sequential calls: `[process, key, value]` is a put; `[process, key, "read", value]` a
+ * read.
+ */
 function calls(...all: readonly (readonly [number, string, Json, Json?])[]): RecordedCall[] {
   return all.map(([process, key, value, read], i) => ({
     ...{

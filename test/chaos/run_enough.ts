@@ -1,4 +1,5 @@
-// One run of the bench in this process, as long as it takes to have seen enough.
+// Test helper that executes a chaos run in this process, extending it until it has enough
+// operations.
 
 import type { RunOptions } from "../../chaos/options.ts";
 import { run } from "../../chaos/run.ts";
@@ -6,7 +7,10 @@ import type { RunRecord } from "../../chaos/run_record.ts";
 
 const TIME_LIMIT_MS_MAX = 20_000;
 
-/** On a busy machine too little happens within the time limit: then the run is made again, three times as long. */
+/**
+ * Executes a run. If too few operations succeeded, as on a busy machine, triples the time and
+ * retries.
+ */
 export async function runEnough(options: RunOptions): Promise<RunRecord> {
   const out = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
   try {

@@ -1,4 +1,4 @@
-// When nemeses strike: one fault at a time in each layer, and every fault is healed, whatever happens.
+// Tests of the fault scheduler: one fault at a time per layer, and every fault is healed.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { runNemeses } from "../../chaos/nemeses/schedule.ts";
@@ -6,7 +6,7 @@ import { fitting, MAIN_NEMESES, needsOf, nemesesNamed } from "../../chaos/nemese
 import { seededRandom } from "../../chaos/random.ts";
 import type { Fault, Layer, Nemesis, System } from "../../chaos/types.ts";
 
-/** None of these nemeses looks at it. */
+/** Placeholder system, which the stub nemeses never use. */
 const SYSTEM = {} as System;
 
 class Recorder {
@@ -71,7 +71,7 @@ Deno.test("one fault at a time in a layer, layers beside each other, all healed 
     assertEquals(fault.bit, fault.kind !== "b");
     assertEquals(fault.detail, "done; felt");
   }
-  // Of two nemeses each has had its turn before one has a second.
+  // In each round, both nemeses of the layer run once.
   const turns = faults.filter(({ kind }) => kind !== "c").map(({ kind }) => kind);
   for (let i = 0; i + 1 < turns.length; i += 2) assert(turns[i] !== turns[i + 1]);
 });

@@ -1,4 +1,4 @@
-// Browsing reports: what is listed, what is served, and that nothing outside the folder is.
+// Tests of the report server.
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { savePlan } from "../../chaos/campaign/campaign.ts";

@@ -1,4 +1,4 @@
-// The clients' requests: one attempt is one request on the wire, whatever happens to its connection.
+// Tests that each attempt sends exactly one HTTP request, whatever happens to its connection.
 
 import { assertEquals } from "@std/assert";
 import { createServer, type Socket } from "node:net";
@@ -14,7 +14,7 @@ Deno.test("an attempt on a connection that is reset is not sent again behind the
     sockets.add(socket);
     socket.on("error", () => {});
     socket.on("data", () => {
-      // The first is answered, and its connection offered for more; all others are reset.
+      // Respond to the first request and keep its connection alive. Reset all later ones.
       if (++requests === 1) socket.write(ANSWER);
       else socket.resetAndDestroy();
     });

@@ -1,5 +1,5 @@
-// Whatever ends a bench, at whichever process it is aimed and while a node is stopped by SIGSTOP at that, nothing is left;
-// and a signal that can be caught still leaves a report.
+// Tests that no process survives when the runner or its `deno task` parent is signalled, even with
+// paused nodes, and that a catchable signal still produces a report.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { BenchTool, processesWith, until } from "./bench_tool.ts";
@@ -19,7 +19,7 @@ for (
     name: `the bench leaves nothing when its ${target} gets ${signal} while nodes are paused`,
     ignore: Deno.build.os !== "linux",
     async fn() {
-      // One node is enough to be left running, and starts fastest; the first pair has three.
+      // One node is sufficient and starts fastest. Only the first case uses three.
       const nodes = target === "task" && signal === "SIGINT" ? 3 : 1;
       const tool = new BenchTool([...ARGS, "--nodes", `${nodes}`]);
       try {

@@ -1,4 +1,4 @@
-// Disks of programs that know nothing of the bench: full, and with room again.
+// Tests of the tmpfs-based full-disk fault.
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { canMount, SmallDisks } from "../../chaos/systems/small_disks.ts";

@@ -1,4 +1,4 @@
-// Systems behind the bench: the same clients' API on each, and nothing left running however the bench ends.
+// Tests of the systems under test: each serves the same key API and leaves no processes behind.
 
 import { assert, assertEquals } from "@std/assert";
 import { NEMESES } from "../../chaos/nemeses/mod.ts";
@@ -30,7 +30,7 @@ async function ask(
   return { status: response.status, body: await response.json() };
 }
 
-/** What the bench's clients rely on, for a store that is right while nothing is broken. */
+/** Checks the key API behaviour that the workloads rely on, without faults. */
 async function checkKeyApi(node: SystemNode, hasTransactions: boolean): Promise<void> {
   assertEquals((await ask(node, "GET", "/key/a")).status, 404);
   const created = await ask(node, "PUT", "/key/a", { x: 1 });
@@ -156,7 +156,7 @@ Deno.test({
   },
 });
 
-/** Commands that have `text` among their arguments, by process id. */
+/** Returns the PIDs of the processes whose command line contains `text`. */
 function processesWith(text: string): number[] {
   return [...Deno.readDirSync("/proc")].filter(({ name }) => /^\d+$/.test(name)).filter(
     ({ name }) => {
@@ -194,7 +194,7 @@ Deno.test({
     const reader = bench.stdout.getReader();
     const { value } = await reader.read();
     assertEquals(new TextDecoder().decode(value).trim(), "paused");
-    // Two nodes, the bench itself, and the proxy, which is told the addresses only.
+    // Two nodes and the runner. The proxy's arguments do not contain the directory.
     assert(processesWith(dir).length >= 3);
     bench.kill("SIGKILL");
     await bench.status;
@@ -215,7 +215,7 @@ Deno.test("a node that ended by itself and was to be paused then is started agai
     dataDir: file("data"),
     logFile: file("n1.log"),
   };
-  // Each start leaves a line; the first process ends by itself.
+  // Each start appends a line. Only the first process exits by itself.
   const command = {
     program: "/bin/sh",
     args: [

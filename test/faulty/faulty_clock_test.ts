@@ -1,4 +1,4 @@
-// The faulty clock over one that the test turns by hand.
+// Tests of `FaultyClock` on top of a manually advanced clock.
 
 import { assertEquals } from "@std/assert";
 import type { Clock } from "../../src/platform/ports.ts";

@@ -1,5 +1,5 @@
-// The faulty disk against the simulator's, which keeps apart what is synced by other means: after the same calls and
-// a power cut that takes everything, both hold the same. And what partial losses may never do.
+// Tests of `FaultyDisk` and simulated power loss. A differential test compares total loss with the
+// simulator's independently implemented disk, and other tests check the limits of partial loss.
 
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { DenoDisk } from "../../src/platform/deno/mod.ts";
@@ -37,7 +37,7 @@ function openDisk(dir: string): Opened {
   return { disk, machine, [Symbol.dispose]: () => journal.close() };
 }
 
-/** Every file with its content. */
+/** Returns the base64 contents of every file, by path. */
 function dump(dir: string, folder = ""): Map<string, string> {
   const files = new Map<string, string>();
   for (const entry of Deno.readDirSync(`${dir}/${folder}`)) {
@@ -50,7 +50,7 @@ function dump(dir: string, folder = ""): Map<string, string> {
 
 const NAMES = ["a/x", "a/y", "a/z", "b/x"];
 
-/** One random call on both disks. */
+/** Applies one random operation to all disks. */
 function act(random: SeededRandom, disks: readonly Disk[]): Promise<unknown> | void {
   const name = NAMES[random.int(NAMES.length)]!;
   const each = (call: (file: DiskFile, disk: Disk) => void) => {
@@ -107,7 +107,7 @@ Deno.test("a power cut that takes everything leaves what the simulator's disk ke
       for (let i = 0; i < 40; i++) {
         await act(random, [opened.disk, sim]);
         if (random.int(15) === 0) {
-          // The process dies and starts again: what it had not synced may still be lost.
+          // Simulate a process restart. Unsynced changes from before it can still be lost.
           opened[Symbol.dispose]();
           opened = openDisk(dir);
         }

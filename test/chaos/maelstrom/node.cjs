@@ -1,4 +1,4 @@
-// The same as node.py in JavaScript, for some of the workloads: node.js WORKLOAD [MISTAKE].
+// JavaScript test node for some Maelstrom workloads, like node.py: node.cjs WORKLOAD [MISTAKE].
 
 const readline = require("node:readline");
 
@@ -11,11 +11,11 @@ let neighbours = [];
 let lastId = 0;
 let ids = 0;
 const waiting = new Map();
-/** Messages of a broadcast; of each neighbour those that it has not acknowledged. */
+/** All broadcast messages, and for each neighbour those that it has not acknowledged. */
 const messages = new Set();
 const unsent = new Map();
 
-/** Whole numbers of 64 bits go out as numbers. */
+/** Serializes a message, writing 64-bit integers as JSON numbers. */
 function textOf(message) {
   const text = JSON.stringify(
     message,
@@ -43,7 +43,7 @@ function take(message, from) {
 function gossip() {
   for (const [node, missing] of unsent) {
     if (missing.size > 0) send(node, { type: "gossip", messages: [...missing] });
-    // A node that takes what was sent for what was received loses it with the first message that is lost.
+    // Injected bug: treat a sent message as delivered, so that a dropped one is never resent.
     if (mistake === "sent-is-received") missing.clear();
   }
 }
@@ -56,7 +56,7 @@ const handlers = {
     return {};
   },
   echo: ({ echo }) => ({ echo }),
-  // 64 bits, as many make them: more than a number of JavaScript holds.
+  // Use 64-bit IDs, which are common and exceed the precision of a JavaScript number.
   generate: () => {
     const node = mistake === "counts-alone" ? 0 : nodes.indexOf(me);
     return { id: (1n << 62n) + (BigInt(node) << 20n) + BigInt(++ids) };

@@ -1,6 +1,6 @@
-"""A node for each of Maelstrom's workloads, right or with one known mistake: node.py WORKLOAD [MISTAKE].
+"""Test node for the Maelstrom workloads, optionally with one injected bug: node.py WORKLOAD [MISTAKE].
 
-Every request has a thread of its own, so that it can wait for other nodes and for services.
+Each request runs in a separate thread, so that it can block on other nodes and on services.
 """
 
 import json
@@ -10,7 +10,7 @@ import threading
 workload = sys.argv[1]
 mistake = sys.argv[2] if len(sys.argv) > 2 else ""
 GOSSIP_SECONDS = 0.05
-OVERLAP_SECONDS = 0.02  # that transactions meet, on a slow machine, too
+OVERLAP_SECONDS = 0.02  # makes transactions overlap, even on a slow machine
 
 lock = threading.RLock()
 me = ""
@@ -20,7 +20,7 @@ waiting = {}
 
 
 class Failure(Exception):
-    """An answer with an error code."""
+    """An error response."""
 
     def __init__(self, code, text=""):
         super().__init__(text)
@@ -34,7 +34,7 @@ def send(dest, body):
 
 
 def ask(dest, body, seconds=1.0):
-    """Sends a request and waits for its answer."""
+    """Sends a request and waits for its response."""
     global last_id
     answer = threading.Event()
     with lock:
@@ -49,11 +49,11 @@ def ask(dest, body, seconds=1.0):
     return answer.body
 
 
-# -------------------------------------------------------------------------------- what spreads by gossip
+# -------------------------------------------------------------------------------- gossip-based workloads
 
 elements = []
 acknowledged = {}  # node -> elements that it is known to have
-counts = {}  # node -> what it added
+counts = {}  # node -> its increments
 
 
 def spread():
@@ -90,7 +90,7 @@ def take_counts(_, body):
             if mistake == "adds-up-again" and node != me:
                 counts[node] = counts.get(node, []) + count
             elif node != me:
-                # A node's own count is a list of its adds: the longer one is the newer one.
+                # A node's count is the list of its adds, so the longer list is the newer one.
                 counts[node] = max(counts.get(node, []), count, key=len)
 
 
@@ -107,7 +107,7 @@ def total():
     return sum(sum(count) for count in counts.values())
 
 
-# -------------------------------------------------------------------------------- what rests on services
+# -------------------------------------------------------------------------------- service-based workloads
 
 def store(body):
     service = {"stale": "seq-kv", "forgetful": "lww-kv"}.get(mistake, "lin-kv")
@@ -116,7 +116,7 @@ def store(body):
 
 
 def transact(body):
-    """The whole state is one value, replaced if nobody else has replaced it."""
+    """Stores the entire state as one value and updates it with compare-and-set."""
     try:
         state = ask("lin-kv", {"type": "read", "key": "state"})["value"]
     except Failure as failure:
@@ -145,7 +145,7 @@ def transact(body):
     return {"txn": done}
 
 
-# -------------------------------------------------------------------------------- what one node keeps for all
+# -------------------------------------------------------------------------------- workloads with a single owner node
 
 logs = {}
 committed = {}

@@ -54,51 +54,52 @@ const TIME_LIMIT = "10s";
 /** Flag value that selects every workload or nemesis, in one run each. */
 const EACH = "each";
 
-export const HELP = `Breaks a real cluster and judges what its clients saw.
+export const HELP =
+  `Injects faults into a real cluster and checks the history that its clients recorded.
 
 Usage: deno task chaos [options]
-  --system S         what is broken: a name, or a program of your own as
+  --system S         system under test: a built-in name, or your own program as
                      'cmd:./store --port {port} --peers {peers} --data {data}'
                      or 'maelstrom:python3 echo.py'                     [pontoon]
-  --ready PATH       where your program answers 2xx once it serves      [any answer]
-  --leader PATH      where it tells who leads                           [none]
-  --mutant NAME      puts a known bug into a copy of pontoon: see the names with
+  --ready PATH       HTTP path that returns 2xx when a node is ready    [any response]
+  --leader PATH      HTTP path that reports the leader                  [none]
+  --mutant NAME      inject a bug into a copy of pontoon; list the names with
                      deno task mutants --list                           [none]
-  --workload A,B     what clients do, or "${EACH}"
-                           [register; of a program of your own all that it offers]
-  --consistency C    what the system promises, if that is less: sequential,
+  --workload A,B     workloads to run, or "${EACH}"
+                           [register; for your own program, those it supports]
+  --consistency C    weaker consistency model to check: sequential,
                      snapshot-isolation …, or eventual                  [linearizable]
-  --nemesis X,Y+Z    what breaks it, or "none", or "${EACH}"   [${NEMESIS_DEFAULT}]
-                     a comma makes another run, a plus one run with both;
-                     a program of your own, and one that people run, get
-                     several short runs in turn, until one shows what is wrong
-  --fault 'F: B / E' a nemesis F of your own: command B breaks something, E mends
-                     it; {name}, {port}, {data} … stand for the node it hits
-  --nodes N                                                             [3]
-  --concurrency N    clients                                            [10]
-  --keys N           keys, sets, banks or groups                        [5]
-  --rate N           operations a second, all clients together; 0: none [300]
-  --clients HABIT    ${CLIENT_HABITS.join(", ")}                          [mixed]
-  --net NET          proxy, or netns (Linux, as root): what stands in
-                     the links                                          [proxy]
-  --expect A,B       what a run must have seen besides: ${EXPECTATIONS.join(", ")}
-  --time-limit 60s   of each run                     [${TIME_LIMIT}; ${SERIES.timeLimit} of several in turn]
-  --runs N           of each pair of workload and nemesis               [1]
-  --seed N           of the first run; the next ones count up           [random]
-  --out DIR                                                             [reports]
-  --junit FILE       the verdicts for continuous integration
-  --resume DIR       goes on with a campaign that was stopped
-  --canary S         the wrong system that a campaign has to catch      [by the seed]
+  --nemesis X,Y+Z    faults to inject, or "none", or "${EACH}"            [${NEMESIS_DEFAULT}]
+                     a comma adds a run; a plus combines nemeses in one run;
+                     your own program and external systems default to a series
+                     of short runs that stops at the first violation
+  --fault 'F: B / E' define a nemesis F: command B injects the fault and E heals
+                     it; {name}, {port}, {data} … refer to the target node
+  --nodes N          number of nodes                                    [3]
+  --concurrency N    number of clients                                  [10]
+  --keys N           number of keys, sets, banks or groups              [5]
+  --rate N           total operations per second; 0 disables clients    [300]
+  --clients HABIT    how clients pick nodes: ${CLIENT_HABITS.join(", ")}  [mixed]
+  --net NET          how link faults are injected: proxy, or netns
+                     (Linux, as root)                                   [proxy]
+  --expect A,B       events that a run must observe: ${EXPECTATIONS.join(", ")}
+  --time-limit 60s   duration of each run                               [${TIME_LIMIT}; ${SERIES.timeLimit} in a series]
+  --runs N           runs per combination of workload and nemesis       [1]
+  --seed N           seed of the first run; later runs increment it     [random]
+  --out DIR          report directory                                   [reports]
+  --junit FILE       write the verdicts as JUnit XML
+  --resume DIR       resume an interrupted campaign
+  --canary S         buggy system that a campaign must catch, or "none" [chosen by seed]
 
 Systems:   ${SYSTEM_NAMES.join(", ")}
 Workloads: ${WORKLOAD_NAMES.join(", ")};
-           of Maelstrom: ${MESSAGE_WORKLOAD_NAMES.join(", ")}
+           for Maelstrom: ${MESSAGE_WORKLOAD_NAMES.join(", ")}
 Nemeses:   ${NEMESIS_NAMES.join(", ")}
 
 ${MAELSTROM_HELP}
 
-More than one run make a campaign, with an overview of its own and a canary.
-Exit codes: 0 all held, 1 a violation, 2 unknown, 64 usage.
+Multiple runs form a campaign, which has an overview page and starts with a canary.
+Exit codes: 0 all runs passed, 1 violation, 2 unknown, 64 usage error.
 `;
 
 export { UsageError };
@@ -124,7 +125,7 @@ export type Command =
 /** Parses `--rate`. Zero disables the clients, as in Maelstrom's leader election tutorial. */
 function rateOf(text: string): number {
   if (/^\d*\.?\d+$/.test(text)) return Number(text);
-  throw new UsageError(`--rate takes a number from 0: got ${text}`);
+  throw new UsageError(`--rate must be a non-negative number: got ${text}`);
 }
 
 function duration(text: string): number {
@@ -132,7 +133,9 @@ function duration(text: string): number {
   const factor = { ms: 1, s: 1000, m: 60_000, "": 1000 }[match?.[2] ?? ""]!;
   const durationMs = match === null ? 0 : Number(match[1]) * factor;
   if (durationMs < 100) {
-    throw new UsageError(`--time-limit takes a time like 60s, 500ms or 2m: got ${text}`);
+    throw new UsageError(
+      `--time-limit must be a duration of at least 100ms, such as 60s or 2m: got ${text}`,
+    );
   }
   return durationMs;
 }
@@ -190,7 +193,7 @@ function maelstromOf(flags: MaelstromFlags, isMaelstrom: boolean): Pick<RunOptio
     const foreign = Object.keys(MAELSTROM_FLAGS)
       .find((name) => flags[name as keyof MaelstromFlags] !== undefined);
     if (foreign === undefined) return {};
-    throw new UsageError(`--${foreign} is for systems of the form ${MAELSTROM_PREFIX}COMMAND`);
+    throw new UsageError(`--${foreign} requires a system of the form ${MAELSTROM_PREFIX}COMMAND`);
   }
   return { maelstrom: maelstromOptions(flags) };
 }
@@ -209,7 +212,7 @@ function systemOf(text: string): string {
   if (prefix === undefined) {
     if (SYSTEM_NAMES.includes(text)) return text;
     throw new UsageError(
-      `--system takes ${SYSTEM_NAMES.join(", ")}, ${COMMAND_PREFIX}COMMAND or ` +
+      `--system must be one of ${SYSTEM_NAMES.join(", ")}, ${COMMAND_PREFIX}COMMAND or ` +
         `${MAELSTROM_PREFIX}COMMAND: got ${text}`,
     );
   }
@@ -218,25 +221,27 @@ function systemOf(text: string): string {
     return text;
   } catch (cause) {
     if (!(cause instanceof CommandLineError)) throw cause;
-    throw new UsageError(`--system can't run that command: ${cause.message}`);
+    throw new UsageError(`--system has an invalid command: ${cause.message}`);
   }
 }
 
 function pathOf(text: string, flag: string, system: string): string {
   if (!system.startsWith(COMMAND_PREFIX)) {
-    throw new UsageError(`--${flag} is for systems of the form ${COMMAND_PREFIX}COMMAND`);
+    throw new UsageError(`--${flag} requires a system of the form ${COMMAND_PREFIX}COMMAND`);
   }
   if (!text.startsWith("/")) {
-    throw new UsageError(`--${flag} takes a path like /health: got ${text}`);
+    throw new UsageError(`--${flag} must be a path such as /health: got ${text}`);
   }
   return text;
 }
 
 /** Validates `--mutant`. Mutants exist only for Pontoon. */
 function mutantOf(text: string, system: string): string {
-  if (system !== "pontoon") throw new UsageError(`--mutant is for pontoon: not for ${system}`);
+  if (system !== "pontoon") {
+    throw new UsageError(`--mutant requires --system pontoon: got ${system}`);
+  }
   if (!MUTANTS.some(({ name }) => name === text)) {
-    throw new UsageError(`--mutant takes a name of deno task mutants --list: got ${text}`);
+    throw new UsageError(`--mutant must be a name from deno task mutants --list: got ${text}`);
   }
   return text;
 }
@@ -249,7 +254,9 @@ function consistencyOf(
   if (text === undefined) return {};
   const obstacle = promiseObstacle(workload, text);
   if (obstacle === undefined) return { consistency: text };
-  throw new UsageError(`--consistency can't be ${text} with the workload ${workload}: ${obstacle}`);
+  throw new UsageError(
+    `--consistency ${text} cannot be used with the workload ${workload}: ${obstacle}`,
+  );
 }
 
 /** Parses `--workload`. `each` selects every workload that the system supports. */
@@ -283,10 +290,10 @@ function faultNameOf(text: string): string {
   try {
     const { name } = commandNemesis(text);
     if (!NEMESIS_NAMES.includes(name)) return name;
-    throw new CommandLineError(`there is a nemesis ${name} already`);
+    throw new CommandLineError(`a nemesis named ${name} already exists`);
   } catch (cause) {
     if (!(cause instanceof CommandLineError)) throw cause;
-    throw new UsageError(`--fault can't be ${text}: ${cause.message}`);
+    throw new UsageError(`Invalid --fault ${text}: ${cause.message}`);
   }
 }
 
@@ -329,7 +336,7 @@ function parseFlags(args: readonly string[]) {
     });
     // Text copied from a web page may have a typographic dash in place of a hyphen.
     const stray = positionals.find((word) => values.bin === undefined || /^[–—]/.test(word));
-    if (stray !== undefined) throw new Error(`${stray} belongs to no flag`);
+    if (stray !== undefined) throw new Error(`Unexpected argument ${stray}`);
     return { ...values, words: positionals };
   } catch (cause) {
     throw new UsageError(cause instanceof Error ? cause.message : String(cause));

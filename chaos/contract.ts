@@ -15,7 +15,7 @@ export class ContractError extends Error {
     place: string,
     expected: string,
     got: string,
-    fault = "the adapter does not keep to the contract",
+    fault = "the adapter does not conform to the API",
   ) {
     super(`${fault}: ${place}: expected ${expected}; got ${got}`);
   }
@@ -86,10 +86,10 @@ class Examination {
       answer = { status: response.status, text, json: parsed(text) };
     } catch (cause) {
       const text = cause instanceof Error ? cause.message : String(cause);
-      throw new Undecided(`${method} ${path} had no answer (${text})`);
+      throw new Undecided(`${method} ${path} got no response (${text})`);
     }
     if (UNDECIDED.includes(answer.status)) {
-      throw new Undecided(`${method} ${path} was answered ${shown(answer)}`);
+      throw new Undecided(`${method} ${path} returned ${shown(answer)}`);
     }
     return answer;
   }
@@ -120,7 +120,7 @@ class Examination {
       const text = response.headers.get("Content-Type") ?? "";
       return { status: response.status, text, json: undefined };
     } catch (cause) {
-      throw new Undecided(`GET ${path} had no answer (${cause})`);
+      throw new Undecided(`GET ${path} got no response (${cause})`);
     }
   }
 
@@ -138,14 +138,20 @@ class Examination {
     const path = `/key/${encodeURIComponent(this.#key)}`;
     const absent = await this.#ask("GET", path);
     if (absent.status !== 404) {
-      throw this.#fault(`GET ${path}`, "404, as the key was never written", absent);
+      throw this.#fault(`GET ${path}`, "404, because the key was never written", absent);
     }
     const first = await this.#put(path, 1);
     await this.#read(path, 1, needs.has("conditions"));
     const second = await this.#put(path, 2);
     const tellsNew = first.status === 201 && second.status !== 201;
     if (needs.has("conditions")) {
-      if (!tellsNew) throw this.#fault(`PUT ${path} again`, "201 first and 200 then", second);
+      if (!tellsNew) {
+        throw this.#fault(
+          `PUT ${path} again`,
+          "201 for the first PUT and 200 for the second",
+          second,
+        );
+      }
       await this.#conditions(path, second);
     }
     if (needs.has("txn")) await this.#transaction();
@@ -167,7 +173,7 @@ class Examination {
     if (answer.status === 404) return;
     const fields = fieldsOf(answer.json);
     const date = isDated ? ', "revision": a number' : "";
-    const expected = `200 and a JSON object with "value": ${value}${date}, as PUT had ${value}`;
+    const expected = `200 and a JSON object with "value": ${value}${date}, after a PUT of ${value}`;
     if (answer.status !== 200 || fields.value !== value) {
       throw this.#fault(`GET ${path}`, expected, answer);
     }
@@ -187,7 +193,11 @@ class Examination {
       const answer = await this.#ask("PUT", path, 3, headers as unknown as Record<string, string>);
       if (answer.status === 412) continue;
       const [[name, text]] = Object.entries(headers) as [[string, string]];
-      throw this.#fault(`PUT ${path} with ${name}: ${text}`, "412, as that does not hold", answer);
+      throw this.#fault(
+        `PUT ${path} with ${name}: ${text}`,
+        "412, because the precondition is false",
+        answer,
+      );
     }
   }
 
@@ -210,10 +220,10 @@ class Examination {
   }
 
   async #remove(path: string): Promise<void> {
-    for (const [status, what] of [[200, "the key is there"], [404, "it is gone"]] as const) {
+    for (const [status, what] of [[200, "the key exists"], [404, "the key was deleted"]] as const) {
       const answer = await this.#ask("DELETE", path);
       if (answer.status !== status) {
-        throw this.#fault(`DELETE ${path}`, `${status}, as ${what}`, answer);
+        throw this.#fault(`DELETE ${path}`, `${status}, because ${what}`, answer);
       }
     }
   }
@@ -258,7 +268,7 @@ export async function examine(
         repeats: traits.every(({ repeats }) => repeats),
       };
     }
-    if (performance.now() > deadlineMs) throw new Error(`no node serves its clients: ${last}`);
+    if (performance.now() > deadlineMs) throw new Error(`no node is serving requests: ${last}`);
     await sleep(PAUSE_MS);
   }
 }

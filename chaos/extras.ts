@@ -60,7 +60,7 @@ async function adds({ key, ask, fault }: Probe): Promise<void> {
   if (added.status !== 200) throw fault(`POST ${path}/increment with {"by": 2}`, "200", added);
   const read = await ask("GET", path);
   if (read.status === 404 || Number(fieldsOf(read.json).value) === 2) return;
-  throw fault(`GET ${path} after 2 was added`, '200 {"value": 2}', read);
+  throw fault(`GET ${path} after an increment by 2`, '200 {"value": 2}', read);
 }
 
 async function expires({ key, ttlMs, lateMs, ask, fault }: Probe): Promise<void> {
@@ -72,7 +72,7 @@ async function expires({ key, ttlMs, lateMs, ask, fault }: Probe): Promise<void>
   for (;; await sleep(PAUSE_MS)) {
     const read = await ask("GET", path);
     if (read.status === 404) return;
-    if (performance.now() > endMs) throw fault(`GET ${path} after its ttl`, "404", read);
+    if (performance.now() > endMs) throw fault(`GET ${path} after its TTL`, "404", read);
   }
 }
 

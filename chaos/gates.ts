@@ -50,7 +50,7 @@ function firstFailure(calls: readonly RecordedCall[], kind: string): string {
   const first = calls.find((call) => call.kind === kind && call.outcome !== undefined);
   return first?.outcome === undefined || first.outcome.type === "ok"
     ? ""
-    : `; the first was answered: ${first.outcome.error}`;
+    : `; the first failed with: ${first.outcome.error}`;
 }
 
 function kindGates({ calls, kinds }: Coverage): Gate[] {
@@ -70,9 +70,9 @@ function faultGate(kind: string, faults: readonly Fault[]): Gate {
   const own = faults.filter((fault) => fault.kind === kind);
   const bit = own.filter((fault) => fault.bit).length;
   return {
-    name: `the nemesis ${kind} bit`,
+    name: `the nemesis ${kind} took effect`,
     passed: bit > 0,
-    detail: own.length === 0 ? "never struck" : `${bit} of ${own.length} faults bit`,
+    detail: own.length === 0 ? "never injected" : `${bit} of ${own.length} faults took effect`,
   };
 }
 
@@ -83,9 +83,9 @@ function mixGate(faults: readonly Fault[]): Gate {
   const bit = faults.filter((fault) => fault.bit).length;
   const kinds = new Set(faults.filter((fault) => fault.bit).map(({ kind }) => kind)).size;
   return {
-    name: "most of all faults bit",
+    name: "at least half of the faults took effect",
     passed: bit > 0 && 2 * bit >= faults.length,
-    detail: `${bit} of ${faults.length} bit, of ${kinds} kinds`,
+    detail: `${bit} of ${faults.length} took effect, of ${kinds} kinds`,
   };
 }
 
@@ -102,10 +102,10 @@ function endGate(ends: readonly NodeEnd[], faults: readonly Fault[]): Gate {
   const own = ends.filter(({ node, reason }) => !MADE_TO_FAIL.test(reason) && !hadNoRoom(node));
   const first = own[0];
   return {
-    name: "no node ended by itself without a fault of its disk",
+    name: "no node exited unexpectedly, except on a disk fault",
     passed: first === undefined,
     detail: first === undefined
-      ? `${ends.length} ended for their disks' sake`
+      ? `${ends.length} exited on a disk fault`
       : `${own.length} did: ${first.node}, exit code ${first.code}, ${first.reason.slice(0, 300)}`,
   };
 }

@@ -90,7 +90,7 @@ async function checkInThread(
     await until("", Infinity, () => over || stopped());
     const endMs = performance.now() + GRACE_MS;
     while (!over && performance.now() < endMs) await sleep(50);
-    return { problem: "it was interrupted while the checker was at work" };
+    return { problem: "the run was interrupted while the checker was running" };
   };
   try {
     return await Promise.race([thread.ask({ workload, history }), cutShort()]);
@@ -127,9 +127,9 @@ async function judgeWith(
     conclusion = operations.length > 0 ? run.conclude?.(evidence) : undefined;
     flaws = [...run.flaws?.(evidence) ?? [], ...conclusion?.flaws ?? []];
   } catch (cause) {
-    return none(`the workload's judge failed: ${textOf(cause)}`);
+    return none(`the workload's checker failed: ${textOf(cause)}`);
   }
-  if (operations.length === 0) return none("nothing was recorded");
+  if (operations.length === 0) return none("no operations were recorded");
   if (model === undefined) {
     return { verdict: undefined, flaws, operations, ...(conclusion && { conclusion }) };
   }
@@ -140,7 +140,7 @@ async function judgeWith(
     ...(beside === undefined ? {} : { timeoutMs: beside.timeoutMs }),
   });
   return verdict === undefined
-    ? none(problem ?? "the checker gave no verdict")
+    ? none(problem ?? "the checker returned no verdict")
     : { verdict, flaws, operations, model, ...(beside && { holds: beside.holds }) };
 }
 

@@ -26,7 +26,7 @@ export class JudgeThread {
       this.#worker.onmessage = ({ data }) => resolve(data);
       this.#worker.onerror = (event) => {
         event.preventDefault();
-        resolve({ problem: `the checker's thread failed: ${event.message}` });
+        resolve({ problem: `the checker's worker failed: ${event.message}` });
       };
       this.#worker.postMessage(request);
     });

@@ -36,6 +36,6 @@ scope.onmessage = async ({ data }) => {
     scope.postMessage(await answer(data));
   } catch (cause) {
     const text = cause instanceof Error ? cause.message : String(cause);
-    scope.postMessage({ problem: `the checker's thread failed: ${text}` });
+    scope.postMessage({ problem: `the checker's worker failed: ${text}` });
   }
 };

@@ -44,7 +44,7 @@ function lineOf(results: RunResults, isCanary: boolean, dir: string): string {
   const why = results.valid === true || isCanary ? "" : `; ${results.reason}`;
   const figures = (results.figures ?? [])
     .map(({ label, value, note }) => `  ${label}: ${value} (${note})\n`);
-  return `${word}: ${results.name}: ${number(ok)} ok, ${number(fail)} refused, ${number(info)} ` +
+  return `${word}: ${results.name}: ${number(ok)} ok, ${number(fail)} failed, ${number(info)} ` +
     `unknown, ${faultsText(results)}${why}\n${figures.join("")}  ${dir}/index.html`;
 }
 
@@ -87,7 +87,7 @@ async function runCampaign(
     else finished.push({ planned, results });
   }
   if (finished.length > 0) {
-    console.log(`${finished.length} of ${plan.runs.length} runs are done already`);
+    console.log(`${finished.length} of ${plan.runs.length} runs are already complete`);
   }
   const tell = () => writeOverview(dir, plan, finished);
   let offers: readonly Feature[] | undefined;
@@ -122,12 +122,12 @@ async function runCampaign(
   const well = finished.filter(isWell).length;
   const planned = plan.runs.length - leftOut;
   if (leftOut > 0) {
-    console.log(`${leftOut} runs were left out: the system does not offer what they need`);
+    console.log(`${leftOut} runs were skipped: the system lacks the features that they need`);
   }
   console.log(
-    `${well} of ${planned} runs came out as they should` +
+    `${well} of ${planned} runs had the expected result` +
       (finished.length < planned
-        ? `, ${planned - finished.length} are left: --resume ${dir}`
+        ? `, ${planned - finished.length} remaining: --resume ${dir}`
         : "") +
       `\n  ${dir}/index.html`,
   );
@@ -203,7 +203,9 @@ const command = commandOrExit();
 const abort = new AbortController();
 listenForStop(
   (cause) => {
-    console.error(`stopping (${cause}): healing, ending all processes, writing the report`);
+    console.error(
+      `stopping (${cause}): healing faults, stopping all processes, writing the report`,
+    );
     abort.abort();
   },
   // Child processes exit when their stdin closes.

@@ -41,7 +41,7 @@ function reasonOf(line: string): string {
   try {
     return JSON.parse(line).damage?.reason ?? "no reason given";
   } catch {
-    return "the line breaks off";
+    return "the log line is truncated";
   }
 }
 
@@ -59,7 +59,7 @@ export function unexplainedDamage(logs: NodeLogs, faults: readonly Fault[]): Fla
     if (touched.has(node)) continue;
     for (const line of log.split("\n").filter((line) => line.includes(DAMAGED))) {
       flaws.push({
-        message: `${node} has lost what it had acknowledged, and nobody had damaged its files: ${
+        message: `${node} lost acknowledged data although no fault corrupted its files: ${
           reasonOf(line)
         }`,
         calls: [],
@@ -80,7 +80,7 @@ export function brokenInvariants(logs: NodeLogs): Flaw[] {
   return [...logs].sort(([a], [b]) => a < b ? -1 : 1).flatMap(([node, log]) => {
     const found = [...log.matchAll(BROKEN_INVARIANT)].map(([, words]) => words!);
     if (found.length === 0) return [];
-    const more = found.length > 1 ? ` (the first of ${found.length} times)` : "";
-    return [{ message: `${node} found an invariant broken: ${found[0]}${more}`, calls: [] }];
+    const more = found.length > 1 ? ` (first of ${found.length} occurrences)` : "";
+    return [{ message: `${node} violated an invariant: ${found[0]}${more}`, calls: [] }];
   });
 }

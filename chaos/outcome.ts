@@ -26,17 +26,19 @@ export function outcomeOf(
   }
   const unknown = (reason: string) => ({ valid: "unknown" as const, reason });
   // Errors during an interrupted shutdown are expected, so report the interruption instead.
-  if (interrupted) return unknown("it was interrupted");
+  if (interrupted) return unknown("the run was interrupted");
   if (problem !== undefined) return unknown(problem);
   const { conclusion } = judgement;
   const gaveUp = verdict?.verdict === "unknown";
   if (conclusion === undefined) {
-    if (verdict === undefined) return unknown(judgement.problem ?? "nothing was judged");
+    if (verdict === undefined) return unknown(judgement.problem ?? "nothing was checked");
     if (gaveUp && judgement.holds === undefined) {
       return unknown(verdict.reason ?? "the checker gave up");
     }
   } else if (conclusion.undecided !== undefined) return unknown(conclusion.undecided);
   const missed = gates.find(({ passed }) => !passed);
-  if (missed !== undefined) return unknown(`not shown: ${missed.name} (${missed.detail})`);
+  if (missed !== undefined) {
+    return unknown(`coverage check failed: ${missed.name} (${missed.detail})`);
+  }
   return { valid: true, reason: conclusion?.holds ?? (gaveUp ? judgement.holds! : "linearizable") };
 }

@@ -212,12 +212,12 @@ class Run implements RunView {
     const missing = cannot.find(({ name }) => this.options.nemeses.includes(name));
     if (missing !== undefined) {
       const hint = missing.needs.includes("clocks")
-        ? " (apt-get install faketime; programs in Go can't be reached by it)"
+        ? " (apt-get install faketime; it has no effect on Go programs)"
         : missing.needs.includes("space")
-        ? " (Linux, as root: a small disk is mounted under each node)"
+        ? " (requires Linux and root, to mount a small disk for each node)"
         : "";
       throw new Error(
-        `${system.name} can't be broken by ${missing.name}: that needs ${
+        `Cannot run the nemesis ${missing.name} on ${system.name}: it requires ${
           missing.needs.join(", ")
         }${hint}`,
       );
@@ -230,7 +230,9 @@ class Run implements RunView {
     const lacking = this.#workload.needs.filter((feature) => !system.features.has(feature));
     if (lacking.length > 0) {
       throw new Error(
-        `${system.name} has no ${lacking.join(", ")}, which ${options.workload} needs`,
+        `${system.name} lacks ${
+          lacking.join(", ")
+        }, which the workload ${options.workload} requires`,
       );
     }
     const { mutant } = options;
@@ -241,7 +243,7 @@ class Run implements RunView {
     };
     await system.start();
     const nemeses = this.#bearable(system);
-    this.phase = "looking at its answers";
+    this.phase = "probing the API";
     const speaksHttp = !system.features.has("messages");
     const { tellsNew, repeats } = speaksHttp
       ? await examine(system, this.#workload.needs, String(options.seed))
@@ -302,7 +304,7 @@ class Run implements RunView {
       this.#recorder,
     );
     this.phase = "preparing";
-    await clients.decide(run.before ?? [], "the first calls are decided", BEFORE_TIMEOUT_MS);
+    await clients.decide(run.before ?? [], "the setup calls succeed", BEFORE_TIMEOUT_MS);
     this.phase = "running";
     endMs = this.#now() + options.timeLimitMs;
     const orStop = <T>(part: Promise<T> | undefined) =>
@@ -325,21 +327,20 @@ class Run implements RunView {
       ? fill(() => system.nodes, seededRandom(options.seed + 3), stopped)
       : undefined;
     const parts = await Promise.allSettled([
-      orStop(bounded(filling, "the filler", stopped)),
+      orStop(bounded(filling, "the background load", stopped)),
       orStop(bounded(clients.drive(), "the clients", stopped)),
-      orStop(bounded(run.beside?.(stopped), "what goes on beside the clients", stopped)),
-      orStop(bounded(broken, "the last heal", stopped)),
+      orStop(bounded(run.beside?.(stopped), "the workload's background task", stopped)),
+      orStop(bounded(broken, "the final heal", stopped)),
       run.model && this.#lookOut(stopped),
     ]);
     for (const part of parts) if (part.status === "rejected") throw part.reason;
     if (this.#signal?.aborted || this.#isViolated) return;
-    if (options.rate === 0) throw new Error("its clients had nothing to ask, with --rate 0");
+    if (options.rate === 0) throw new Error("no operations were run because of --rate 0");
     this.phase = "healing";
     await system.ready(HEAL_TIMEOUT_MS);
     this.phase = "final reads";
     const settleByMs = this.#now() + SETTLE_TIMEOUT_MS;
-    const read = () =>
-      clients.decide(run.after(), "the final reads are answered", AFTER_TIMEOUT_MS);
+    const read = () => clients.decide(run.after(), "the final reads succeed", AFTER_TIMEOUT_MS);
     await read();
     while (run.settled?.() === false && !await this.#isOver(settleByMs)) await read();
     this.#isComplete = this.#signal?.aborted !== true;
@@ -416,7 +417,7 @@ class Run implements RunView {
     ];
     const judgement = { ...judged, flaws };
     if (this.#isViolated && !isViolation(judgement)) {
-      problem ??= "it was ended for a violation that its whole record does not show";
+      problem ??= "online checking reported a violation that the complete history does not show";
     }
     const gates = gatesOf({
       calls,

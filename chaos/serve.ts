@@ -9,7 +9,7 @@ import { escapeHtml, htmlPage, LOGO, sign } from "./report/html.ts";
 import { counted, number, seconds, verdictWord } from "./report/words.ts";
 import type { RunResults } from "./run_record.ts";
 
-const HELP = `Browses the reports of the chaos bench.
+const HELP = `Serves the reports of the chaos runner.
 
 Usage: deno task chaos:serve [--out reports] [--port 7070]
 `;
@@ -117,12 +117,12 @@ export function listPage(root: string): string {
   const reports = reportsIn(root);
   const rows = reports.map(rowOf).join("\n");
   const body = reports.length === 0
-    ? `<p class="sub">Nothing here yet. <code>deno task chaos</code> makes a report.</p>`
+    ? `<p class="sub">No reports yet. Run <code>deno task chaos</code> to create one.</p>`
     : `<div class="card scroll" style="margin-top:26px"><table><thead><tr><th>Verdict</th><th>Report</th><th>Workload</th>
-<th>Nemesis</th><th class="num">Decided</th><th class="num">Time</th><th>Made</th></tr></thead><tbody>${rows}</tbody></table></div>`;
+<th>Nemesis</th><th class="num">OK</th><th class="num">Time</th><th>Created</th></tr></thead><tbody>${rows}</tbody></table></div>`;
   return htmlPage(
-    "Reports of the chaos bench",
-    `<header><div class="over">${LOGO}<span>Pontoon chaos bench</span></div><h1>Reports</h1></header>\n${body}`,
+    "Chaos reports",
+    `<header><div class="over">${LOGO}<span>Pontoon chaos runner</span></div><h1>Reports</h1></header>\n${body}`,
   );
 }
 
@@ -136,7 +136,7 @@ export async function answer(request: Request, root: string): Promise<Response> 
   try {
     path = decodeURIComponent(pathname);
   } catch {
-    return new Response("The path is not well-formed\n", { status: 400 });
+    return new Response("Malformed path\n", { status: 400 });
   }
   if (path === "/") {
     return new Response(listPage(root), { headers: { "Content-Type": TYPES.html! } });
@@ -184,7 +184,7 @@ function main(): void {
       },
     }).values as typeof values;
     if (!/^\d{1,5}$/.test(values.port) || Number(values.port) > 65_535) {
-      throw new Error(`--port takes a port number: got ${values.port}`);
+      throw new Error(`--port must be a port number: got ${values.port}`);
     }
   } catch (cause) {
     console.error(`chaos:serve: ${cause instanceof Error ? cause.message : cause} (--help)`);

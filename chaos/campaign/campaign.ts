@@ -80,9 +80,11 @@ export function loadPlan(dir: string): CampaignPlan {
   try {
     plan = JSON.parse(Deno.readTextFileSync(path));
   } catch (cause) {
-    throw new Error(`Cannot resume: ${path} can't be read`, { cause });
+    throw new Error(`Cannot resume: ${path} is missing or unreadable`, { cause });
   }
-  if (plan.version !== 1) throw new Error(`Cannot resume ${path}: its version is ${plan.version}`);
+  if (plan.version !== 1) {
+    throw new Error(`Cannot resume ${path}: unsupported version ${plan.version}`);
+  }
   return plan;
 }
 

@@ -51,29 +51,31 @@ function sentence(plan: CampaignPlan, finished: readonly FinishedRun[], valid: V
   }, 0);
   const faults = real.reduce((sum, { results }) => sum + results.faults.length, 0);
   const left = plan.runs.length - finished.length;
-  const rest = left === 0 ? "" : ` ${counted(left, "run")} of ${plan.runs.length} to come.`;
+  const rest = left === 0 ? "" : ` ${counted(left, "run")} of ${plan.runs.length} remaining.`;
   const scale = `${counted(real.length, "run")}, ${number(operations)} operations and ` +
     `${counted(faults, "fault")}`;
   const who = listed(systems) || "Nothing";
   const bad = real.filter(({ results }) => results.valid === false).length;
   if (bad > 0) {
-    return `${who} broke its promise in ${counted(bad, "run")} of ${real.length}.${rest}`;
+    return `${who} violated its guarantees in ${counted(bad, "run")} of ${real.length}.${rest}`;
   }
   const canary = finished.find(({ planned }) => planned.isCanary);
   if (canary !== undefined && !isWell(canary)) {
-    return `The canary was missed: ${canary.results.options.system} is wrong on purpose and came ` +
-      `out as ${String(canary.results.valid)}. Nothing here counts.${rest}`;
+    return `The canary was missed: ${canary.results.options.system} is deliberately buggy, but its ` +
+      `verdict was ${String(canary.results.valid)}. These results are not reliable.${rest}`;
   }
   const unknown = real.filter(({ results }) => results.valid === "unknown").length;
   if (unknown > 0) {
-    return `${who} was caught at nothing in ${scale}, but ${
-      counted(unknown, "run proves", "runs prove")
-    } nothing.${rest}`;
+    return `${who} showed no violation in ${scale}, but ${
+      counted(unknown, "run is", "runs are")
+    } inconclusive.${rest}`;
   }
-  const caught = canary === undefined ? "" : " The wrong system sent along was caught.";
+  const caught = canary === undefined
+    ? ""
+    : " The canary, a deliberately buggy system, was caught.";
   return valid === true || left > 0
-    ? `${who} held in all of ${scale}.${caught}${rest}`
-    : `Nothing was judged.${rest}`;
+    ? `${who} passed all of ${scale}.${caught}${rest}`
+    : `Nothing was checked.${rest}`;
 }
 
 function matrix(runs: readonly OverviewRun[]): string {
@@ -94,8 +96,8 @@ function matrix(runs: readonly OverviewRun[]): string {
     });
     return `<tr><th scope="row">${escapeHtml(row)}</th>${cells.join("")}</tr>`;
   });
-  return `<h2>Workloads against nemeses</h2>
-<p class="lead">Each field opens its report; the number is how many operations were decided.</p>
+  return `<h2>Workloads by nemesis</h2>
+<p class="lead">Each cell links to its report and shows the number of successful operations.</p>
 <div class="card scroll"><table class="matrix"><thead><tr><td></td>${
     head.join("")
   }</tr></thead><tbody>${body.join("\n")}</tbody></table></div>`;
@@ -108,19 +110,19 @@ function wall(
   nemeses: readonly string[],
 ): string {
   const [title, names] = workloads.length === 1
-    ? [`Workload ${workloads[0]}, each nemesis`, nemeses]
-    : [`Nemesis ${nemeses[0]}, each workload`, workloads];
+    ? [`Workload ${workloads[0]}, by nemesis`, nemeses]
+    : [`Nemesis ${nemeses[0]}, by workload`, workloads];
   const fields = names.map((name) => {
     const own = runs.filter(({ workload, nemesis }) => workload === name || nemesis === name);
     return `<div class="field">${own.map(cellOf).join("")}<div>${escapeHtml(name)}</div></div>`;
   });
   return `<h2>${escapeHtml(title)}</h2>
-<p class="lead">Each field opens its report; the number is how many operations were decided.</p>
+<p class="lead">Each cell links to its report and shows the number of successful operations.</p>
 <div class="card wall">${fields.join("\n")}</div>`;
 }
 
 function cellOf({ href, state, ok, reason, name }: OverviewRun): string {
-  if (state === "planned") return `<i class="cell planned" title="to come"></i>`;
+  if (state === "planned") return `<i class="cell planned" title="not run yet"></i>`;
   const title = `${name}: ${state}${state === "held" ? "" : `; ${reason}`}`;
   return `<a class="cell ${state}" href="${escapeHtml(href)}" title="${escapeHtml(title)}">${
     sign(state)
@@ -150,7 +152,7 @@ export function overviewPage(plan: CampaignPlan, finished: readonly FinishedRun[
   const valid = campaignVerdict(finished, plan.runs.length);
   const tone = verdictWord(valid).toLowerCase();
   const word = finished.length < plan.runs.length && valid !== false
-    ? "Under way"
+    ? "In progress"
     : verdictWord(valid);
   const runs = overviewRuns(plan, finished);
   const options = (values: readonly string[]) =>
@@ -159,7 +161,7 @@ export function overviewPage(plan: CampaignPlan, finished: readonly FinishedRun[
     `${word}: campaign ${plan.seed}`,
     `<style>${OVERVIEW_STYLE}</style>
 <header>
-<div class="over">${LOGO}<span>Pontoon chaos bench</span><span class="right">campaign ${plan.seed}</span></div>
+<div class="over">${LOGO}<span>Pontoon chaos runner</span><span class="right">campaign ${plan.seed}</span></div>
 <div class="verdict ${tone}">${sign(tone)}${word}</div>
 <h1>${escapeHtml(sentence(plan, finished, valid))}</h1>
 </header>
@@ -180,8 +182,8 @@ ${matrix(runs)}
 <span class="grow"></span><span id="shown"></span>
 </div>
 <div class="scroll"><table id="runs"><thead><tr><th>Verdict</th><th>Run</th><th>Workload</th><th>Nemesis</th>
-<th class="num">Decided</th><th class="num">Refused</th><th class="num">Unknown</th><th class="num">Faults</th>
-<th class="num">New leaders</th><th class="num">Time</th></tr></thead><tbody>
+<th class="num">OK</th><th class="num">Failed</th><th class="num">Unknown</th><th class="num">Faults</th>
+<th class="num">Leader changes</th><th class="num">Time</th></tr></thead><tbody>
 ${runs.map(rowOf).join("\n")}
 </tbody></table></div></div>
 <script type="application/json" id="data">${scriptJson(runs)}</script>

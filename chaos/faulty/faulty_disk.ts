@@ -78,7 +78,7 @@ export class FaultyDisk implements Disk {
     const folder = folderOf(to);
     assert(
       folder === folderOf(from),
-      "what half of a rename across folders leaves is not modelled",
+      "a rename across directories is not modelled",
     );
     this.journal.add({ op: "rename", path: to, from, folder, ...(buried && { buried }) });
     this.#disk.rename(from, to);

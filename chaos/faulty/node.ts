@@ -10,7 +10,7 @@ import { UndoJournal } from "./undo_journal.ts";
 
 const dataDir = Deno.args[Deno.args.indexOf("--data") + 1];
 if (dataDir === undefined || !Deno.args.includes("--data")) {
-  console.error("a faulty node needs --data DIR");
+  console.error("A faulty node requires --data DIR");
   Deno.exit(64);
 }
 

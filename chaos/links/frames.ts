@@ -64,7 +64,7 @@ export class FrameSplitter {
     const [type, flags] = [view.getUint8(4), view.getUint8(5)];
     const check = headerCheck(lengthBytes, type, flags);
     if (view.getUint16(6) !== check || lengthBytes > PAYLOAD_BYTES_MAX) {
-      throw new Error("Cannot follow the link: this is no frame of a Pontoon peer");
+      throw new Error("Cannot parse the peer stream: invalid Pontoon frame header");
     }
     return FRAME_HEADER_BYTES + lengthBytes;
   }

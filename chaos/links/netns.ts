@@ -23,12 +23,12 @@ export interface Network {
 
 /** Returns why namespaces are unavailable on this machine, or undefined if they are available. */
 export function netnsObstacle(): string | undefined {
-  if (Deno.build.os !== "linux") return "network namespaces need Linux";
-  if (Deno.uid() !== 0) return "network namespaces need root";
+  if (Deno.build.os !== "linux") return "network namespaces require Linux";
+  if (Deno.uid() !== 0) return "network namespaces require root";
   const missing = ["ip", "nft"].find((program) =>
     !["/usr/sbin", "/sbin", "/usr/bin", "/bin"].some((folder) => existsSync(`${folder}/${program}`))
   );
-  return missing === undefined ? undefined : `network namespaces need the program ${missing}`;
+  return missing === undefined ? undefined : `network namespaces require the program ${missing}`;
 }
 
 /** Returns the namespace name of the node with index `place`. */

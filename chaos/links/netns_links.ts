@@ -40,7 +40,9 @@ export class NetnsLinks implements Links {
 
   async set(links: readonly Link[], effect: LinkEffect | undefined): Promise<void> {
     if (effect !== undefined && effect.kind !== "blackhole" && effect.kind !== "loss") {
-      throw new Error(`Cannot make links of network namespaces ${effect.kind}: that takes a proxy`);
+      throw new Error(
+        `Cannot apply the effect ${effect.kind} with network namespaces: use --net proxy`,
+      );
     }
     for (const link of links) this.#effects[this.#placeOf(link)] = effect;
     const rules = this.all.flatMap((link, place) => this.#rulesOf(link, place));

@@ -28,7 +28,7 @@ function answer(message: ProxyAnswer | ProxyReady): void {
 
 function execute(links: readonly LinkProxy[], request: ProxyRequest): ProxyAnswer {
   const chosen = request.links.map((place) => links[place]);
-  if (chosen.includes(undefined!)) return { ok: false, reason: "there is no such link" };
+  if (chosen.includes(undefined!)) return { ok: false, reason: "no such link" };
   if (request.do === "set") {
     for (const link of chosen) link!.set(request.effect);
     return { ok: true };

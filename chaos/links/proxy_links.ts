@@ -98,13 +98,13 @@ export class ProxyLinks implements Links {
     let timer: ReturnType<typeof setTimeout> | undefined;
     const late = new Promise<never>((_, reject) => {
       timer = setTimeout(
-        () => reject(new Error("the links' proxy does not answer")),
+        () => reject(new Error("the link proxy is not responding")),
         ANSWER_TIMEOUT_MS,
       );
     });
     try {
       const { value } = await Promise.race([this.#lines.read(), late]);
-      if (value === undefined) throw new Error("the links' proxy has ended");
+      if (value === undefined) throw new Error("the link proxy has exited");
       return JSON.parse(value);
     } finally {
       clearTimeout(timer);

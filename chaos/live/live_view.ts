@@ -71,10 +71,10 @@ export function plainLine(view: RunView): string {
   const broken = faultText(view);
   return [
     `${(view.elapsedMs / 1000).toFixed(1)}s ${view.phase}`,
-    `${number(ok)} ok, ${number(fail)} refused, ${number(info)} unknown`,
+    `${number(ok)} ok, ${number(fail)} failed, ${number(info)} unknown`,
     `${number(recentRate(view))}/s`,
     leaderText(view),
-    broken === "" ? `${counted(view.faults.length, "fault")} so far` : `broken: ${broken}`,
+    broken === "" ? `${counted(view.faults.length, "fault")} so far` : `active faults: ${broken}`,
   ].filter((part) => part !== "").join("; ");
 }
 
@@ -89,12 +89,12 @@ export function terminalLines(view: RunView, before: string): string[] {
   return [
     `${before}${BOLD}${view.name}${PLAIN}  ${view.phase}`,
     `  ${meter} ${(view.elapsedMs / 1000).toFixed(1)} of ${view.options.timeLimitMs / 1000} s`,
-    `  ${GREEN}${number(ok)} decided${PLAIN}  ${YELLOW}${number(fail)} refused${PLAIN}  ` +
+    `  ${GREEN}${number(ok)} ok${PLAIN}  ${YELLOW}${number(fail)} failed${PLAIN}  ` +
     `${RED}${number(info)} unknown${PLAIN}  ${number(recentRate(view))}/s`,
     ...(leader === "" ? [] : [`  ${leader}, ${counted(view.elections, "election")} seen`]),
     broken === ""
-      ? `  ${DIM}${counted(view.faults.length, "fault")} so far, nothing broken just now${PLAIN}`
-      : `  ${RED}broken: ${broken}${PLAIN}`,
+      ? `  ${DIM}${counted(view.faults.length, "fault")} so far, none active${PLAIN}`
+      : `  ${RED}active faults: ${broken}${PLAIN}`,
   ];
 }
 

@@ -12,11 +12,11 @@ export function unavailability(calls: readonly RecordedCall[], least: number): F
   const percent = (part: number) => `${(100 * part).toFixed(1)} %`;
   const [first] = failed;
   const why = first?.outcome === undefined || first.outcome.type === "ok"
-    ? "no answer"
+    ? "no response"
     : first.outcome.error;
   return [{
-    message: `${percent(share)} of the requests succeeded, not ${percent(least)}; the first that ` +
-      `did not: ${first!.kind} on ${first!.node} (${why})`,
+    message: `${percent(share)} of the requests succeeded, expected at least ${percent(least)}; ` +
+      `first failure: ${first!.kind} on ${first!.node} (${why})`,
     calls: failed.slice(0, PLACES_MAX).map(({ call }) => call),
   }];
 }

@@ -37,14 +37,14 @@ function malformed(node: string, body: Fields, expected: string | undefined, ans
     `${node}, ${JSON.stringify(body)}`,
     `{"type": "${body.type}_ok"${fields}}`,
     JSON.stringify(answer),
-    "the node does not keep to the protocol",
+    "the node does not conform to the Maelstrom protocol",
   );
 }
 
 /** Classifies a response. Throws `ContractError` if it is not a valid response to `rpc`. */
 export function outcomeOf(rpc: Rpc, node: string, answer: Fields | undefined): Outcome {
   const { body, reads = false, read = () => null, readError } = rpc;
-  if (answer === undefined) return { type: reads ? "fail" : "info", error: "no answer in time" };
+  if (answer === undefined) return { type: reads ? "fail" : "info", error: "request timed out" };
   if (answer.type === "error") {
     const code = Number(answer.code);
     if (!Number.isInteger(code)) throw malformed(node, body, "or an error with a code", answer);

@@ -41,7 +41,7 @@ function repeated(call: RecordedCall, elements: readonly Json[]): Flaw[] {
   }
   if (twice.size === 0) return [];
   return [{
-    message: `a read of ${call.node} has ${listOf([...twice])} twice`,
+    message: `a read of ${call.node} contains ${listOf([...twice])} twice`,
     calls: [call.call],
   }];
 }
@@ -79,7 +79,7 @@ export function concludeElements(
       const element = elements.get(text);
       if (element !== undefined) element.knownMs = Math.min(element.knownMs, call.doneMs!);
       else {flaws.push({
-          message: `${call.node} has ${text}, which no client sent`,
+          message: `${call.node} returned ${text}, which no client sent`,
           calls: [call.call],
         });}
     }
@@ -102,8 +102,8 @@ export function concludeElements(
   })).filter(({ by }) => by.length > 0);
   flaws.push(...lost.map(({ element, by }): Flaw => ({
     message: `the ${noun} ${element.text}, ${
-      element.add.outcome?.type === "ok" ? "acknowledged" : "shown"
-    } by ${element.add.node}, is missing in the last read of ${
+      element.add.outcome?.type === "ok" ? "acknowledged" : "received"
+    } by ${element.add.node}, is missing from the final read of ${
       listOf(by.map(({ call }) => call.node))
     }`,
     calls: [element.add.call, ...by.map(({ call }) => call.call)],
@@ -112,7 +112,7 @@ export function concludeElements(
   return {
     flaws,
     holds,
-    ...(isComplete ? {} : { undecided: "there were no last reads" }),
+    ...(isComplete ? {} : { undecided: "there were no final reads" }),
     figures: [latencyFigure(known, noun)],
   };
 }
@@ -122,8 +122,8 @@ function latencyFigure(known: readonly Element[], noun: string): Figure {
     .sort((a, b) => a - b);
   const at = (share: number) => Math.round(quantile(tookMs, share) || 0);
   return {
-    label: `until every read has a new ${noun}`,
+    label: `until all reads include a new ${noun}`,
     value: `${at(0.5)} ms`,
-    note: `half of them · 95 % ${at(0.95)} ms · 99 % ${at(0.99)} ms · worst ${at(1)} ms`,
+    note: `median · p95 ${at(0.95)} ms · p99 ${at(0.99)} ms · max ${at(1)} ms`,
   };
 }

@@ -24,35 +24,38 @@ export type MaelstromFlags = {
   readonly [Name in keyof typeof MAELSTROM_FLAGS]?: Name extends "log-stderr" ? boolean : string;
 };
 
-export const MAELSTROM_HELP = `Of systems of the form maelstrom:COMMAND, as Maelstrom has them:
-  --node-count N             nodes n0, n1, …; with --nodes they begin with n1   [5]
+export const MAELSTROM_HELP =
+  `Options for maelstrom:COMMAND systems, with the same meaning as in Maelstrom:
+  --node-count N             nodes n0, n1, …; --nodes starts at n1 instead      [5]
   --latency MS               mean delay of a message between nodes              [0]
   --latency-dist D           ${LATENCY_SHAPES.join(", ")}                     [constant]
   --topology T               ${TOPOLOGIES.join(", ")}   [grid]
-  --availability A           total, or the share of requests that must succeed  [any]
-  --consistency-models A,B   of transactions                                    [strict-serializable]
-  --max-txn-length N         steps of a transaction                             [4]
-  --max-writes-per-key N                                                        [16]
-  --nemesis-interval S       mean seconds between two faults                    [2]
-  --log-stderr               shows what nodes write on standard error`;
+  --availability A           total, or the fraction that must succeed           [any]
+  --consistency-models A,B   models to check transactions for                   [strict-serializable]
+  --max-txn-length N         operations per transaction                         [4]
+  --max-writes-per-key N     writes before a key is replaced                    [16]
+  --nemesis-interval S       mean seconds between faults                        [2]
+  --log-stderr               print the nodes' standard error`;
 
 function seconds(text: string): number {
   const value = Number(text);
   if (/^\d*\.?\d+$/.test(text) && value > 0) return value;
-  throw new UsageError(`--nemesis-interval takes seconds, a number above 0: got ${text}`);
+  throw new UsageError(`--nemesis-interval must be a positive number of seconds: got ${text}`);
 }
 
 function share(text: string): number {
   const value = text === "total" ? 1 : Number(text);
   if (text !== "" && value >= 0 && value <= 1) return value;
-  throw new UsageError(`--availability takes total or a number from 0 to 1: got ${text}`);
+  throw new UsageError(`--availability must be total or a number from 0 to 1: got ${text}`);
 }
 
 function models(text: string): ConsistencyModel[] {
   return text.split(",").map((part) => {
     const model = consistencyNamed(part.trim());
     if (model !== undefined) return model;
-    throw new UsageError(`--consistency-models takes names like serializable: got ${part.trim()}`);
+    throw new UsageError(
+      `--consistency-models must list models such as serializable: got ${part.trim()}`,
+    );
   });
 }
 

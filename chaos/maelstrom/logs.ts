@@ -58,16 +58,17 @@ class Log {
     const there = this.#byOffset.get(offset);
     if (there !== undefined && there.text !== text) {
       this.flaws.push({
-        message: `offset ${offset} of log ${this.#key} holds two messages: ${there.text} by ` +
-          `${there.call.node}, ${text} by ${call.node}`,
+        message: `offset ${offset} of log ${this.#key} holds two messages: ${there.text} from ` +
+          `${there.call.node}, ${text} from ${call.node}`,
         calls: [there.call.call, call.call],
       });
     }
     const before = this.#byText.get(text);
     if (before !== undefined && before.offset !== offset) {
       this.flaws.push({
-        message: `message ${text} of log ${this.#key} stands at two offsets: ${before.offset} by ` +
-          `${before.call.node}, ${offset} by ${call.node}`,
+        message:
+          `message ${text} of log ${this.#key} appears at two offsets: ${before.offset} from ` +
+          `${before.call.node}, ${offset} from ${call.node}`,
         calls: [before.call.call, call.call],
       });
     }
@@ -93,12 +94,14 @@ function flawOfPoll(
 ): Flaw | undefined {
   const offsets = pairs.map(([offset]) => offset);
   const flaw = (message: string, others: readonly RecordedCall[] = []) => ({
-    message: `${call.node}, asked for log ${key} from offset ${from}, ${message}`,
+    message: `${call.node}, polled for log ${key} from offset ${from}, ${message}`,
     calls: [...others.map((other) => other.call), call.call],
   });
-  if (offsets.some((offset) => offset < from)) return flaw(`sent offset ${Math.min(...offsets)}`);
+  if (offsets.some((offset) => offset < from)) {
+    return flaw(`returned offset ${Math.min(...offsets)}`);
+  }
   if (offsets.some((offset, i) => i > 0 && offset <= offsets[i - 1]!)) {
-    return flaw(`sent offsets that do not grow: ${offsets.join(", ")}`);
+    return flaw(`returned offsets that do not increase: ${offsets.join(", ")}`);
   }
   const got = new Set(offsets);
   const missing = log.between(from, offsets.at(-1) ?? -1).filter(({ offset }) => !got.has(offset));
@@ -106,7 +109,7 @@ function flawOfPoll(
   const [first] = missing;
   const more = missing.length > 1 ? ` and ${missing.length - 1} more` : "";
   return flaw(
-    `left out offset ${first!.offset} (message ${first!.text})${more}, though it sent offset ` +
+    `skipped offset ${first!.offset} (message ${first!.text})${more} but returned offset ` +
       `${offsets.at(-1)}`,
     [first!.call],
   );
@@ -145,8 +148,8 @@ function lostMessages(sends: readonly RecordedCall[], finals: readonly RecordedC
     const text = textOf(valueOf(call));
     if (found.has(text)) return [];
     return [{
-      message: `message ${text} is lost: ${call.node} had put it at offset ` +
-        `${call.outcome.output} of log ${keyOf(call)}, and no last read has it`,
+      message: `message ${text} is lost: ${call.node} acknowledged it at offset ` +
+        `${call.outcome.output} of log ${keyOf(call)}, but no final read contains it`,
       calls: [call.call],
     }];
   });

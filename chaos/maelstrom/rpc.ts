@@ -29,7 +29,7 @@ export function isDefinite(code: number): boolean {
 }
 
 export function errorText({ code, text }: Fields): string {
-  const name = DEFINITE[Number(code)] ?? INDEFINITE[Number(code)] ?? "an error of its own";
+  const name = DEFINITE[Number(code)] ?? INDEFINITE[Number(code)] ?? "custom error";
   return `error ${code}, ${name}${typeof text === "string" && text !== "" ? `: ${text}` : ""}`;
 }
 

@@ -15,7 +15,7 @@ function failure(code: number, text: string): Fields {
 }
 
 function unknown({ type }: Fields): Fields {
-  return failure(NOT_SUPPORTED, `this service has no ${type}`);
+  return failure(NOT_SUPPORTED, `this service does not support ${type}`);
 }
 
 /** Result of a request. `value` is set if the request changes the key. */
@@ -27,7 +27,7 @@ interface Effect {
 /** Evaluates a request against `present`, the key's value, which is undefined for a missing key. */
 function apply(request: Fields, present: Json | undefined): Effect {
   const { type, key, value, from, to } = request;
-  const missing = () => ({ answer: failure(KEY_MISSING, `there is no key ${textOf(key)}`) });
+  const missing = () => ({ answer: failure(KEY_MISSING, `key ${textOf(key)} does not exist`) });
   if (type === "read") {
     return present === undefined ? missing() : { answer: { type: "read_ok", value: present } };
   }

@@ -61,7 +61,12 @@ function placeOf(name: string, dir: string): Place {
 }
 
 function protocolError(place: string, expected: string, got: string): ContractError {
-  return new ContractError(place, expected, got, "the node does not keep to the protocol");
+  return new ContractError(
+    place,
+    expected,
+    got,
+    "the node does not conform to the Maelstrom protocol",
+  );
 }
 
 /** Resolves when `isOver` returns true. Rejects if the node stalls in the middle of a line. */
@@ -77,7 +82,7 @@ async function endsLines(
     sinceMs = bytes === before ? sinceMs + LINE_POLL_MS : 0;
     before = bytes;
     if (bytes === 0 || sinceMs < LINE_END_MS) continue;
-    throw protocolError(name, "a message a line", `${bytes} bytes without a line end`);
+    throw protocolError(name, "one message per line", `${bytes} bytes without a newline`);
   }
 }
 
@@ -176,15 +181,18 @@ export class MaelstromSystem implements System {
       (code) => this.#ended(name, process, code),
     );
     process.onLine = (line) => this.#takeLine(name, line);
-    process.onFault = (text) => this.clients.fail(protocolError(name, "a message a line", text));
+    process.onFault = (text) =>
+      this.clients.fail(protocolError(name, "one message per line", text));
     return new MessageNode(place, process);
   }
 
   #ended(node: string, process: MessageProcess, code: number): void {
     const reason = process.lastWords;
     this.ends.push({ node, atMs: performance.now(), code, reason });
-    const how = code < 0 ? "by a signal" : `with exit code ${code}`;
-    this.clients.fail(new Error(`${node} ended by itself ${how}: ${reason || "its log is empty"}`));
+    const how = code < 0 ? "on a signal" : `with exit code ${code}`;
+    this.clients.fail(
+      new Error(`${node} exited unexpectedly ${how}: ${reason || "its log is empty"}`),
+    );
   }
 
   #send(src: string, dest: string, body: Fields): void {
@@ -210,7 +218,7 @@ export class MaelstromSystem implements System {
         : line;
       this.clients.fail(protocolError(
         `${node}, standard output`,
-        'only messages, {"src": …, "dest": …, "body": {…}}; a log belongs on standard error',
+        'only messages, {"src": …, "dest": …, "body": {…}}; write logs to standard error',
         got,
       ));
       return;

@@ -33,7 +33,7 @@ function wordsOf(command: string): CommandWords {
   for (const [, name] of command.matchAll(PLACEHOLDER)) {
     if (name! in PLACEHOLDERS) continue;
     const known = Object.keys(PLACEHOLDERS).map((one) => `{${one}}`).join(", ");
-    throw new CommandLineError(`there is no {${name}}: there are ${known}`);
+    throw new CommandLineError(`unknown placeholder {${name}}: use one of ${known}`);
   }
   return words;
 }
@@ -61,7 +61,9 @@ async function run({ words, env }: CommandWords, node: SystemNode): Promise<Outc
 export function commandNemesis(text: string): Nemesis {
   const [, name, beginning, ending] = PARTS.exec(text) ?? [];
   if (name === undefined) {
-    throw new CommandLineError("it has to be 'NAME: COMMAND / COMMAND', the second mends it");
+    throw new CommandLineError(
+      "expected 'NAME: COMMAND / COMMAND', where the second command heals the fault",
+    );
   }
   const [begin, end] = [wordsOf(beginning!), wordsOf(ending!)];
   const isOfNode = text.search(PLACEHOLDER) >= 0;
@@ -79,13 +81,13 @@ export function commandNemesis(text: string): Nemesis {
         detail: beginning!,
         verify: () => ({
           bit: begun.succeeded,
-          detail: begun.succeeded ? begun.text : `it failed: ${begun.text}`,
+          detail: begun.succeeded ? begun.text : `the command failed: ${begun.text}`,
         }),
         async heal() {
           const { succeeded, text } = await run(end, node!);
           // If the injection failed, there may be nothing to heal.
           if (!succeeded && begun.succeeded) {
-            throw new Error(`Cannot end the fault ${name}: ${ending} failed: ${text}`);
+            throw new Error(`Cannot heal the fault ${name}: ${ending} failed: ${text}`);
           }
         },
       };

@@ -101,7 +101,7 @@ export async function writeLong(http: string, turn: number, given?: AbortSignal)
 }
 
 /** Behaviours of a client after it has sent its request. */
-const WAYS = ["hangs up at once", "dies while it reads", "stops reading"] as const;
+const WAYS = ["disconnects immediately", "aborts mid-read", "stops reading"] as const;
 
 /** A group of misbehaving clients for one node. */
 export class Crowd {
@@ -157,7 +157,7 @@ export class Crowd {
     this.#open.add(connection);
     try {
       await connection.write(bytes);
-      if (way === "dies while it reads") await connection.read(new Uint8Array(1000));
+      if (way === "aborts mid-read") await connection.read(new Uint8Array(1000));
       else if (way === "stops reading") await this.#pause(this.#random() * STAYS_MS);
     } finally {
       this.#open.delete(connection);

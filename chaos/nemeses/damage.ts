@@ -56,13 +56,13 @@ async function strike(arena: Arena, only?: string): Promise<Strike | undefined> 
         );
       // A node does not read a snapshot that it does not need, so stop waiting once all nodes
       // serve.
-      await until("the damage is noticed", NOTICE_TIMEOUT_MS, async () => {
+      await until("the corruption is detected", NOTICE_TIMEOUT_MS, async () => {
         if (noticed().length === details.length) return true;
         const said = await Promise.all(targets.map((node) => system.status(node)));
         return said.every((status) => status !== undefined && status.length > 0);
       }).catch(() => {});
       const count = noticed().length;
-      return { bit: count === details.length, detail: `${count} of ${details.length} noticed` };
+      return { bit: count === details.length, detail: `${count} of ${details.length} detected` };
     },
     heal: () => membership.settled(SETTLE_TIMEOUT_MS),
   };
@@ -70,7 +70,7 @@ async function strike(arena: Arena, only?: string): Promise<Strike | undefined> 
 
 const DAMAGE: Nemesis = {
   name: "damage",
-  summary: "Files of a stopped minority are cut, flipped or deleted, before the durable mark",
+  summary: "Truncates, bit-flips or deletes durable files of a stopped minority",
   needs: ["processes", "graceful-stop", "files", "membership"],
   layer: "nodes",
   pace: { quietMs: [1000, 2000], faultMs: [0, 500] },
@@ -80,7 +80,7 @@ const DAMAGE: Nemesis = {
 export const DAMAGE_SINGLES: readonly Nemesis[] = Object.keys(DAMAGES).map((way) => ({
   ...DAMAGE,
   name: `damage-${way}`,
-  summary: `Files of a stopped minority are damaged, always: ${way}`,
+  summary: `Corrupts files of a stopped minority, always with ${way}`,
   strike: (arena) => strike(arena, way),
 }));
 

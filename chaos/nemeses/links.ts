@@ -41,7 +41,7 @@ const NARROW_BYTES_PER_SECOND = 50_000;
 
 const SLOW: Nemesis = {
   name: "slow",
-  summary: "Delays, with jitter, and narrow bandwidth between nodes, on each link or on all alike",
+  summary: "Adds latency, jitter and bandwidth limits between nodes, per link or uniformly",
   needs: ["slow-links"],
   layer: "links",
   pace: { quietMs: [500, 1500], faultMs: [1500, 4000] },
@@ -53,8 +53,8 @@ const SLOW: Nemesis = {
       ...(isNarrow && { bytesPerSecond: NARROW_BYTES_PER_SECOND }),
     };
     const detail = isEven
-      ? `${effect.delayMs} ms + up to ${effect.jitterMs} ms${isNarrow ? ", narrow" : ""}`
-      : "each link in its own way";
+      ? `${effect.delayMs} ms + up to ${effect.jitterMs} ms${isNarrow ? ", limited bandwidth" : ""}`
+      : "a different delay on each link";
     const links = await someLinks(arena);
     const strike = await strikeLinks(arena, links, effect, detail);
     if (!isEven) {
@@ -66,32 +66,34 @@ const SLOW: Nemesis = {
 
 const FLAKY: Nemesis = {
   name: "flaky",
-  summary: "Connections between nodes are reset, again and again",
+  summary: "Repeatedly resets connections between nodes",
   needs: ["slow-links"],
   layer: "links",
   pace: { quietMs: [500, 1500], faultMs: [1500, 4000] },
   async strike(arena) {
     const meanMs = Math.round(between(arena.random, [50, 600]));
     const effect: LinkEffect = arena.random() < 0.2 ? { kind: "reset" } : { kind: "flaky", meanMs };
-    const detail = effect.kind === "reset" ? "nothing connects" : `a reset each ${meanMs} ms or so`;
+    const detail = effect.kind === "reset"
+      ? "all connections are reset"
+      : `a reset about every ${meanMs} ms`;
     return await strikeLinks(arena, await someLinks(arena), effect, detail);
   },
 };
 
 const STALL: Nemesis = {
   name: "stall",
-  summary: "Everything on some links is held back and flushed at once, late and in order",
+  summary: "Holds all traffic on some links, then delivers it in order",
   needs: ["slow-links"],
   layer: "links",
   // The range covers stalls both shorter and longer than the nodes' idle timeout.
   pace: { quietMs: [500, 1500], faultMs: [300, 2500] },
   strike: async (arena) =>
-    await strikeLinks(arena, await someLinks(arena), { kind: "hold" }, "held back"),
+    await strikeLinks(arena, await someLinks(arena), { kind: "hold" }, "stalled"),
 };
 
 const LOSS: Nemesis = {
   name: "loss",
-  summary: "Links lose a part of their packets, and TCP has to make up for it",
+  summary: "Drops a fraction of packets, forcing TCP retransmissions",
   needs: ["packet-loss"],
   layer: "links",
   pace: { quietMs: [500, 1500], faultMs: [1500, 4000] },
@@ -104,7 +106,7 @@ const LOSS: Nemesis = {
 
 const REPEAT: Nemesis = {
   name: "repeat",
-  summary: "Raft frames arrive twice, and once more, late, on other connections",
+  summary: "Duplicates Raft frames and replays them later on other connections",
   needs: ["frames"],
   layer: "links",
   pace: { quietMs: [300, 1000], faultMs: [2000, 5000] },
@@ -118,11 +120,11 @@ const REPEAT: Nemesis = {
 };
 
 const CLIENT_EFFECTS: readonly { readonly effect: LinkEffect; readonly detail: string }[] = [
-  { effect: { kind: "blackhole", direction: "backward" }, detail: "answers are lost" },
-  { effect: { kind: "blackhole" }, detail: "nothing arrives" },
+  { effect: { kind: "blackhole", direction: "backward" }, detail: "responses are dropped" },
+  { effect: { kind: "blackhole" }, detail: "all traffic is dropped" },
   { effect: { kind: "flaky", meanMs: 200 }, detail: "connections are reset" },
-  { effect: { kind: "hold" }, detail: "everything is held back" },
-  { effect: { kind: "slow", delayMs: 100, jitterMs: 200 }, detail: "everything is late" },
+  { effect: { kind: "hold" }, detail: "all traffic is stalled" },
+  { effect: { kind: "slow", delayMs: 100, jitterMs: 200 }, detail: "all traffic is delayed" },
 ];
 
 /** Number of misbehaving clients per target node. */
@@ -130,9 +132,8 @@ const CROWD_COUNT = 6;
 
 const CLIENTS: Nemesis = {
   name: "clients",
-  summary:
-    "Bad links between clients and nodes: answers lost, resets, stalls, delays; and others who " +
-    "hang up, stop reading or die during answers of every kind, at every door",
+  summary: "Drops, resets, stalls or delays client connections, while misbehaving clients " +
+    "disconnect or stop reading during responses on every frontend",
   needs: ["slow-links"],
   layer: "links",
   pace: { quietMs: [500, 1500], faultMs: [1000, 3000] },
@@ -152,7 +153,7 @@ const CLIENTS: Nemesis = {
         const left = counts.reduce((sum, count) => sum + count, 0);
         // Clients behind a gateway bypass the links, so abandoned responses also count as an
         // effect.
-        return { bit: bite.bit || left > 0, detail: `${bite.detail}, ${left} answers left` };
+        return { bit: bite.bit || left > 0, detail: `${bite.detail}, ${left} responses abandoned` };
       },
       async heal() {
         await Promise.all([strike.heal(), ...crowds.map((crowd) => crowd.end())]);

@@ -52,7 +52,7 @@ async function strikeMachines(
 
 function clockBite({ wallErrorMs }: MachineCounters): string | undefined {
   const off = Math.abs(wallErrorMs) >= CLOCK_ERROR_MS_MIN;
-  return off ? `a clock ${(wallErrorMs / 1000).toFixed(2)} s off` : undefined;
+  return off ? `a clock is off by ${(wallErrorMs / 1000).toFixed(2)} s` : undefined;
 }
 
 /** Draws a jump of 0.1 to 1 s, 1 to 60 s, or one day, forwards or backwards. */
@@ -63,7 +63,7 @@ function jumpMs(random: Random): number {
 
 const CLOCK_JUMP: Nemesis = {
   name: "clock-jump",
-  summary: "Wall clocks jump, back or forth, by up to a day",
+  summary: "Moves wall clocks forwards or backwards by up to a day",
   needs: ["clocks"],
   layer: "machines",
   pace: { quietMs: [500, 1500], faultMs: [1000, 3000] },
@@ -78,7 +78,7 @@ const CLOCK_JUMP: Nemesis = {
 
 const CLOCK_DRIFT: Nemesis = {
   name: "clock-drift",
-  summary: "Clocks, monotonic ones too, run at half to double speed",
+  summary: "Runs wall and monotonic clocks at half to double speed",
   needs: ["clocks"],
   layer: "machines",
   pace: { quietMs: [500, 1500], faultMs: [1500, 4000] },
@@ -95,7 +95,7 @@ const CLOCK_DRIFT: Nemesis = {
 
 const CLOCK_STROBE: Nemesis = {
   name: "clock-strobe",
-  summary: "Wall clocks jump to and fro a few times a second",
+  summary: "Moves wall clocks back and forth several times per second",
   needs: ["clocks"],
   layer: "machines",
   pace: { quietMs: [500, 1500], faultMs: [1500, 3000] },
@@ -139,7 +139,7 @@ const CLOCK_STROBE: Nemesis = {
 
 const FULL_DISK: Nemesis = {
   name: "full-disk",
-  summary: "Not a byte of room on the disk of one node, a minority, a majority, all, or the leader",
+  summary: "Fills the disk of one node, a minority, a majority, all nodes, or the leader",
   needs: ["space"],
   layer: "machines",
   pace: { quietMs: [500, 1500], faultMs: [1500, 3000] },
@@ -153,7 +153,7 @@ const FULL_DISK: Nemesis = {
       choice,
       (now, before) => {
         const times = now.noSpaceAnswers - before.noSpaceAnswers;
-        return times > 0 ? `${times} times no space` : undefined;
+        return times > 0 ? `${times} out-of-space errors` : undefined;
       },
     );
   },
@@ -161,7 +161,7 @@ const FULL_DISK: Nemesis = {
 
 const SLOW_DISK: Nemesis = {
   name: "slow-disk",
-  summary: "Every sync takes 20 to 500 ms longer",
+  summary: "Delays every fsync by 20 to 500 ms",
   needs: ["disks"],
   layer: "machines",
   pace: { quietMs: [500, 1500], faultMs: [1500, 4000] },
@@ -172,7 +172,7 @@ const SLOW_DISK: Nemesis = {
     const detail = `${choice}, ${syncDelayMs} ms`;
     return await strikeMachines(arena, targets, () => ({ syncDelayMs }), detail, (now, before) => {
       const times = now.delayedSyncs - before.delayedSyncs;
-      return times > 0 ? `${times} slow syncs` : undefined;
+      return times > 0 ? `${times} delayed fsyncs` : undefined;
     });
   },
 };

@@ -13,7 +13,7 @@ const REPLICATION = 3;
 
 const MEMBERSHIP: Nemesis = {
   name: "membership",
-  summary: "A spare node joins, and a member, the leader at times, is drained and leaves",
+  summary: "Adds a spare node, then drains and removes a member, sometimes the leader",
   needs: ["membership"],
   layer: "nodes",
   pace: { quietMs: [500, 1500], faultMs: [0, 500] },
@@ -29,7 +29,7 @@ const MEMBERSHIP: Nemesis = {
     return {
       targets: [spare.name, leaver.name],
       detail: `${spare.name} joined, ${leaver.name} left`,
-      verify: () => ({ bit: true, detail: "both took place" }),
+      verify: () => ({ bit: true, detail: "both changes completed" }),
       heal: () => membership.settled(CHANGE_TIMEOUT_MS),
     };
   },
@@ -37,12 +37,12 @@ const MEMBERSHIP: Nemesis = {
 
 /** Returns the transfers and moves that the cluster accepted, by matching their descriptions. */
 function accepted(done: readonly string[]): readonly string[] {
-  return done.filter((one) => /^(leadership|replica) /.test(one) && !one.endsWith("refused"));
+  return done.filter((one) => /^(leadership|replica) /.test(one) && !one.endsWith("rejected"));
 }
 
 const TRANSFER: Nemesis = {
   name: "transfer",
-  summary: "Leaderships are handed to other replicas",
+  summary: "Transfers leadership to other replicas",
   needs: ["moves"],
   layer: "nodes",
   pace: { quietMs: [300, 1000], faultMs: [0, 300] },
@@ -65,7 +65,7 @@ const TRANSFER: Nemesis = {
 
 const MOVE: Nemesis = {
   name: "move",
-  summary: "Replicas move to other nodes, and a member is drained and taken back",
+  summary: "Moves replicas to other nodes, and drains and reactivates a member",
   needs: ["moves", "membership"],
   layer: "nodes",
   pace: { quietMs: [500, 1500], faultMs: [0, 300] },

@@ -81,18 +81,18 @@ export const SHAPES: Readonly<Record<string, (shaped: Shaped) => Cut>> = {
     const links = others.map((other) =>
       mute ? { from: name, to: other } : { from: other, to: name }
     );
-    return { links, detail: `${name} ${mute ? "is not heard" : "hears nothing"}` };
+    return { links, detail: `${name} ${mute ? "cannot send" : "cannot receive"}` };
   },
 };
 
 /** Labels of the link counters that show that a fault took effect. */
 const COUNTED = {
-  swallowedBytes: "bytes swallowed",
-  heldBytes: "bytes held back",
+  swallowedBytes: "bytes dropped",
+  heldBytes: "bytes stalled",
   delayedBytes: "bytes delayed",
   resets: "connections reset",
-  repeatedFrames: "frames sent twice",
-  lateFrames: "frames sent late",
+  repeatedFrames: "frames duplicated",
+  lateFrames: "frames replayed",
   refusedConnections: "connections refused",
 } as const satisfies Partial<Record<keyof LinkCounters, string>>;
 
@@ -119,7 +119,7 @@ export async function strikeLinks(
         bit: grown.length > 0 || controls.isWhole === true,
         detail: grown.length > 0
           ? grown.map(([name, count]) => `${count} ${COUNTED[name]}`).join(", ")
-          : "nothing was sent there",
+          : "no traffic on these links",
       };
     },
     heal: () => controls.set(links, undefined),
@@ -136,8 +136,8 @@ async function strikeShape(arena: Arena, shape: string): Promise<Strike | undefi
 
 const PARTITION: Nemesis = {
   name: "partition",
-  summary: "Silently cuts links between nodes: halves, random, one node, the leader, a ring of " +
-    "majorities, a bridge, one way only",
+  summary: "Partitions the network: halves, random, one node, the leader, all nodes, a " +
+    "majorities ring, a bridge, or one-way",
   needs: ["links"],
   layer: "links",
   pace: { quietMs: [500, 1500], faultMs: [1200, 4000] },
@@ -153,7 +153,7 @@ const PARTITION: Nemesis = {
 export const PARTITION_SINGLES: readonly Nemesis[] = Object.keys(SHAPES).map((shape) => ({
   ...PARTITION,
   name: `partition-${shape}`,
-  summary: `Silently cuts links between nodes, always: ${shape}`,
+  summary: `Partitions the network, always with the shape ${shape}`,
   strike: (arena) => strikeShape(arena, shape),
 }));
 

@@ -107,7 +107,7 @@ export const DAMAGES: Readonly<
     const segment = pick(random, segments);
     const offset = placeIn(segment, random);
     fs.truncateSync(segment.path, offset);
-    return `segment ${segment.sequence} cut to ${offset} bytes`;
+    return `segment ${segment.sequence} truncated to ${offset} bytes`;
   },
   "delete-segment"(dataDir, random) {
     const segments = coveredSegments(dataDir);

@@ -17,7 +17,7 @@ function lost(losses: readonly PowerCutLoss[]): { bit: boolean; detail: string }
   const [writes, bytes, entries] = [sum("writes"), sum("bytes"), sum("directoryEntries")];
   return {
     bit: writes + entries > 0,
-    detail: `${writes} writes were not synced, ${bytes} bytes and ${entries} names are gone`,
+    detail: `${writes} unsynced writes, ${bytes} bytes and ${entries} directory entries lost`,
   };
 }
 
@@ -46,7 +46,7 @@ async function cut(
 
 const POWER_CUT: Nemesis = {
   name: "power-cut",
-  summary: "Nodes lose power, and with it what they had not synced: data, renames, names",
+  summary: "Simulates power loss, discarding unsynced writes and directory changes",
   needs: ["processes", "disks"],
   layer: "nodes",
   pace: { quietMs: [800, 2000], faultMs: [200, 1500] },
@@ -62,7 +62,7 @@ const POWER_CUT: Nemesis = {
 
 const FAILING_SYNC: Nemesis = {
   name: "failing-sync",
-  summary: "Syncs fail: the node has to end itself, and loses what they were to cover",
+  summary: "Fails fsyncs: the node must exit, and loses its unsynced writes",
   needs: ["processes", "disks"],
   layer: "nodes",
   pace: { quietMs: [800, 2000], faultMs: [200, 1500] },
@@ -76,7 +76,7 @@ const FAILING_SYNC: Nemesis = {
     const ended = () =>
       targets.filter(({ name }) => ends.slice(before).some(({ node }) => node === name));
     // An idle node survives until it next syncs the WAL's durable mark.
-    await until("each ends itself", EXIT_TIMEOUT_MS, () => {
+    await until("every target exits", EXIT_TIMEOUT_MS, () => {
       return arena.stopped() || ended().length === targets.length;
     }).catch(() => {});
     const count = ended().length;
@@ -85,7 +85,7 @@ const FAILING_SYNC: Nemesis = {
       ...made,
       verify: () => ({
         bit: count > 0,
-        detail: `${count} of ${targets.length} ended themselves`,
+        detail: `${count} of ${targets.length} exited`,
       }),
     };
   },

@@ -28,7 +28,10 @@ function killed(arena: Arena, choice: string, targets: readonly SystemNode[]): S
     detail: choice,
     verify: () => {
       const gone = targets.filter(({ running }) => !running);
-      return { bit: gone.length === targets.length, detail: `${gone.length} processes are gone` };
+      return {
+        bit: gone.length === targets.length,
+        detail: `${gone.length} processes were killed`,
+      };
     },
     async heal() {
       await restartAll(arena, targets);
@@ -85,20 +88,20 @@ export const PROCESS_SINGLES: readonly Nemesis[] = CHOICES.flatMap((choice) => [
   {
     ...KILL,
     name: `kill-${choice}`,
-    summary: `SIGKILL, always: ${choice}`,
+    summary: `SIGKILL, always to: ${choice}`,
     strike: (arena: Arena) => kill(arena, choice),
   },
   {
     ...PAUSE,
     name: `pause-${choice}`,
-    summary: `SIGSTOP, always: ${choice}`,
+    summary: `SIGSTOP, always to: ${choice}`,
     strike: (arena: Arena) => pause(arena, choice),
   },
 ]);
 
 const RESTART: Nemesis = {
   name: "restart",
-  summary: "SIGTERM to one node after the other, each brought back before the next",
+  summary: "Rolling restart with SIGTERM, one node at a time",
   needs: ["processes", "graceful-stop"],
   layer: "nodes",
   pace: { quietMs: [500, 1500], faultMs: [0, 0] },
@@ -118,7 +121,7 @@ const RESTART: Nemesis = {
       detail: "rolling",
       verify: () => ({
         bit: clean === codes.length,
-        detail: `${clean} of ${codes.length} stops were clean`,
+        detail: `${clean} of ${codes.length} shutdowns were clean`,
       }),
       heal: () => restartAll(arena, targets),
     };
@@ -127,7 +130,7 @@ const RESTART: Nemesis = {
 
 const SWIZZLE: Nemesis = {
   name: "swizzle",
-  summary: "Nodes stop or die one after the other and come back, one by one, in another order",
+  summary: "Pauses or kills nodes one by one, then recovers them in a different order",
   needs: ["processes"],
   layer: "nodes",
   pace: { quietMs: [800, 2000], faultMs: [300, 1500] },

@@ -7,7 +7,7 @@ const REPLACE_TIMEOUT_MS = 60_000;
 
 const REPLACE: Nemesis = {
   name: "replace",
-  summary: "Every node in turn is killed and comes back with an empty disk, as soon as it may",
+  summary: "Kills each node in turn and restarts it with an empty disk",
   needs: ["membership"],
   layer: "nodes",
   pace: { quietMs: [500, 1500], faultMs: [0, 300] },
@@ -22,7 +22,7 @@ const REPLACE: Nemesis = {
     return {
       targets: replaced,
       detail: `${replaced.join(", ")} lost their disks`,
-      verify: () => ({ bit: replaced.length > 0, detail: `${replaced.length} came back` }),
+      verify: () => ({ bit: replaced.length > 0, detail: `${replaced.length} rejoined` }),
       heal: () => membership.settled(REPLACE_TIMEOUT_MS),
     };
   },

@@ -34,11 +34,11 @@ function said({ input, outcome }: RecordedCall): string | undefined {
   const output = outcome.output as { readonly status?: number; value?: unknown } | null;
   const shown = (what: unknown) => JSON.stringify(what).slice(0, 60);
   if (f === "get") {
-    if (output?.status === 404) return `answered that there is no ${key}`;
-    return output?.value === undefined ? undefined : `answered ${shown(output.value)}`;
+    if (output?.status === 404) return `reported that ${key} does not exist`;
+    return output?.value === undefined ? undefined : `returned ${shown(output.value)}`;
   }
   if (output?.status === 412) return undefined;
-  if (f === "delete") return `acknowledged that ${key} is deleted`;
+  if (f === "delete") return `acknowledged the deletion of ${key}`;
   return f === "put" || f === "cas" ? `acknowledged ${shown(value)}` : undefined;
 }
 
@@ -51,7 +51,7 @@ function faultsDuring(call: RecordedCall, faults: readonly Fault[]): string {
   const kinds = new Set(
     faults.filter(({ atMs, untilMs }) => atMs < end && untilMs > call.atMs).map(({ kind }) => kind),
   );
-  return kinds.size === 0 ? "" : `; in force: ${[...kinds].join(", ")}`;
+  return kinds.size === 0 ? "" : `; active faults: ${[...kinds].join(", ")}`;
 }
 
 /** Contrasts `wrong`, in one sentence, with the last call that completed before it started. */
@@ -73,11 +73,11 @@ function contradiction(
   );
   const since = duration(wrong.atMs - before.doneMs!);
   const who = before.node === wrong.node
-    ? restarted ? "restarted since, it" : "then it"
+    ? restarted ? "after a restart, it" : "then it"
     : restarted
     ? `the restarted ${wrong.node}`
     : wrong.node;
-  return `${before.node} had ${said(before)} ${since} before; ${who} ${answer}.`;
+  return `${before.node} had ${said(before)} ${since} earlier; ${who} ${answer}.`;
 }
 
 /** Builds the table. Returns undefined unless every counterexample operation is a recorded call. */
@@ -106,15 +106,15 @@ export function accountOf(
       answered: shortOutput(call),
       note: call === wrong
         ? (states.length === 1
-          ? `impossible: by then it was ${states[0]}`
+          ? `impossible: the state was ${states[0]}`
           : states.length > 1
-          ? `impossible: by then it was ${states.join(", or ")}`
-          : "impossible after the others") + faultsDuring(call, faults)
+          ? `impossible: the state was ${states.join(", or ")}`
+          : "impossible after the other calls") + faultsDuring(call, faults)
         : call.outcome?.type !== "ok"
-        ? "may have happened or not"
+        ? "may or may not have taken effect"
         : call.doneMs! <= wrong.atMs
-        ? `answered ${duration(wrong.atMs - call.doneMs!)} before the impossible call began`
-        : "at the same time as the impossible call",
+        ? `completed ${duration(wrong.atMs - call.doneMs!)} before the impossible call started`
+        : "concurrent with the impossible call",
       impossible: call === wrong,
     })),
   };
@@ -122,5 +122,5 @@ export function accountOf(
 
 /** Returns the heading of the table. */
 export function accountTitle({ rows }: Account): string {
-  return `${counted(rows.length, "call")} that no order explains`;
+  return `${counted(rows.length, "call")} that cannot be linearized`;
 }

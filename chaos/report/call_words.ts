@@ -20,7 +20,7 @@ export function shortInput(input: unknown): string {
 
 export function shortOutput(call: RecordedCall): string {
   const { outcome } = call;
-  if (outcome === undefined) return "no answer";
+  if (outcome === undefined) return "no response";
   if (outcome.type !== "ok") return outcome.error;
   const { output } = outcome;
   if (output === null) return "done";

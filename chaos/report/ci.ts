@@ -66,5 +66,5 @@ export function summaryTable(runs: readonly ToldRun[]): string {
     ];
     return `| ${cells.join(" | ")} |\n`;
   });
-  return `| run | verdict | why | again |\n| --- | --- | --- | --- |\n${rows.join("")}`;
+  return `| run | verdict | reason | command |\n| --- | --- | --- | --- |\n${rows.join("")}`;
 }

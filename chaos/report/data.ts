@@ -114,28 +114,28 @@ function figuresOf(record: RunRecord): Figure[] {
     {
       label: "operations",
       value: number(done),
-      note: `${number(counts.ok)} decided · ${number(counts.fail)} refused · ` +
+      note: `${number(counts.ok)} ok · ${number(counts.fail)} failed · ` +
         `${number(counts.info)} unknown`,
     },
     {
       label: "throughput",
       value: `${number(1000 * counts.ok / Math.max(elapsedMs, 1))}/s`,
-      note: `decided, over ${seconds(elapsedMs)}`,
+      note: `successful, over ${seconds(elapsedMs)}`,
     },
     {
       label: "median latency",
       value: milliseconds(quantile(took, 0.5)),
-      note: `p99 ${milliseconds(quantile(took, 0.99))} · worst ${milliseconds(took.at(-1) ?? NaN)}`,
+      note: `p99 ${milliseconds(quantile(took, 0.99))} · max ${milliseconds(took.at(-1) ?? NaN)}`,
     },
     {
-      label: "longest silence",
+      label: "longest outage",
       value: seconds(stall.ms),
       note: `without a success, from ${seconds(stall.at)}`,
     },
     {
       label: "faults",
       value: number(faults.length),
-      note: faults.length === 0 ? "nothing was broken" : `${bit} really bit`,
+      note: faults.length === 0 ? "none were injected" : `${bit} took effect`,
     },
     // Omit this statistic if the system does not report leaders.
     ...(elections.length === 0 ? [] : [{

@@ -70,7 +70,7 @@ export function renderDiagram(source: DiagramSource): string {
   const earlier = marks.filter(({ atMs }) => atMs < fromMs).length;
   const before = earlier === 0 || source.marksFile === undefined
     ? ""
-    : `; ${earlier} faults before it are in ${source.marksFile}`;
+    : `; ${earlier} earlier faults are listed in ${source.marksFile}`;
   const parts = [
     `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" ` +
     `viewBox="0 0 ${width} ${height}" font-family="ui-monospace, monospace" font-size="10">`,

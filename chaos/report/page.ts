@@ -41,7 +41,7 @@ function why(data: ReportData): string {
   // Omit the reason if it only repeats the first item of the list.
   const isListed = list !== "" && reason.startsWith(flaws[0]!.message);
   return `<div class="why ${data.word.toLowerCase()}"><b>${
-    valid === false ? "What it may not do" : "Why this run does not count"
+    valid === false ? "Violation" : "Why this run is inconclusive"
   }</b>${isListed ? "" : escapeHtml(reason)}${list}</div>`;
 }
 
@@ -49,23 +49,23 @@ function charts(data: ReportData): string {
   const kinds = data.kinds.map((kind, i) =>
     `<button class="chip" aria-pressed="true" data-kind="${i}">${escapeHtml(kind)}</button>`
   ).join("");
-  return `<h2>What happened</h2>
-<p class="lead">One axis of time for everything. Drag to look closer, double-click to see all of it again.</p>
+  return `<h2>Timeline</h2>
+<p class="lead">All charts share one time axis. Drag to zoom in, and double-click to reset.</p>
 <div class="card" id="charts">
 <div class="bar">
-<span class="key"><i style="--c:var(--ok)"></i>decided</span>
-<span class="key"><i style="--c:var(--fail)"></i>refused, did not happen</span>
+<span class="key"><i style="--c:var(--ok)"></i>ok</span>
+<span class="key"><i style="--c:var(--fail)"></i>failed, no effect</span>
 <span class="key"><i style="--c:var(--info)"></i>outcome unknown</span>
-<span class="key"><i class="shade"></i>fault in force</span>
+<span class="key"><i class="shade"></i>active fault</span>
 ${data.elections.length > 0 ? `<span class="key"><i class="vote"></i>new leader</span>` : ""}
-${data.marks.length > 0 ? `<span class="key"><i class="wrong"></i>shows what is wrong</span>` : ""}
+${data.marks.length > 0 ? `<span class="key"><i class="wrong"></i>violation</span>` : ""}
 <span class="grow"></span>${kinds}
 <button class="chip" id="whole" hidden>Show all</button>
 </div>
 <div class="stack">
 ${data.faults.length > 0 ? panel("faults", "Faults") : ""}
 ${data.elections.length > 0 ? panel("leaders", "Leaders and followers") : ""}
-${panel("throughput", "Operations a second")}
+${panel("throughput", "Operations per second")}
 ${panel("latency", "Latency")}
 ${panel("calls", "Clients")}
 <canvas id="overlay" tabindex="0" role="img" aria-label="Charts over time: faults, leaders, throughput, latency, operations of each client. Arrow keys move, plus and minus zoom, 0 shows all."></canvas>
@@ -88,9 +88,9 @@ function account({ account }: ReportData): string {
     }</td><td>${escapeHtml(answered)}</td><td>${escapeHtml(note)}</td></tr>`
   ).join("\n");
   return `<h2>${escapeHtml(accountTitle(account))}</h2>
-<p class="lead">Everything else can be left out: what is here contradicts itself.</p>
+<p class="lead">Minimal counterexample: these calls alone contradict each other.</p>
 <div class="card scroll"><table id="account"><thead><tr><th class="num">At</th><th>Node</th><th class="num">Client</th>
-<th>Asked</th><th>Answer</th><th>Why</th></tr></thead><tbody>${rows}</tbody></table></div>`;
+<th>Request</th><th>Response</th><th>Explanation</th></tr></thead><tbody>${rows}</tbody></table></div>`;
 }
 
 /** Hides the parts of the checker's page that the report already shows. */
@@ -104,18 +104,18 @@ function proof(data: ReportData, checkerPage: string | undefined): string {
   const violated = data.results.checker?.verdict === "illegal";
   return `<h2>${
     violated
-      ? "The same in the checker’s words"
+      ? "Counterexample from the checker"
       : valid === true
-      ? "The proof"
-      : "What the checker found"
+      ? "Linearization"
+      : "Checker result"
   }</h2>
 <p class="lead">${
     violated
-      ? "The smallest part of the history that has no order, as knossos-ts found and verified it again."
+      ? "A minimal part of the history that cannot be linearized, found and verified by knossos-ts."
       : valid === false
-      ? "The line through the dots is an order that explains every answer by itself. What is wrong beyond that stands at the top of this page."
-      : "Every operation in its client’s lane; the line through the dots is an order that explains every answer. " +
-        "Hover to see the state after each."
+      ? "The line through the dots is an order that the model accepts. The violation was found by another check and is described at the top of this page."
+      : "Each row shows one client’s operations. The line through the dots is an order that explains every response. " +
+        "Hover to see the state after each operation."
   }</p>
 <div class="card"><iframe class="proof" id="proof" title="The checker’s page"></iframe></div>
 <script type="application/json" id="proof-page">${scriptJson(framed(checkerPage))}</script>`;
@@ -129,12 +129,12 @@ function faults(data: ReportData): string {
     }</b></td><td>${escapeHtml(targets.join(", "))}</td><td class="num">${
       seconds(to - from)
     }</td><td><span class="mark ${bit ? "held" : "unknown"}">${sign(bit ? "held" : "unknown")}${
-      bit ? "bit" : "had no effect"
+      bit ? "took effect" : "had no effect"
     }</span></td><td>${escapeHtml(detail)}</td></tr>`
   ).join("\n");
-  return `<h2>What the faults really did</h2>
-<p class="lead">Each was looked at before it was healed: a fault that changed nothing proves nothing.</p>
-<div class="card scroll"><table><thead><tr><th class="num">At</th><th>Nemesis</th><th>Hit</th><th class="num">For</th>
+  return `<h2>Injected faults</h2>
+<p class="lead">Each fault was checked for an effect before it was healed. A fault without an effect tests nothing.</p>
+<div class="card scroll"><table><thead><tr><th class="num">At</th><th>Nemesis</th><th>Targets</th><th class="num">Duration</th>
 <th>Effect</th><th>Evidence</th></tr></thead><tbody>${rows}</tbody></table></div>`;
 }
 
@@ -142,12 +142,12 @@ function gates(data: ReportData): string {
   const rows = data.results.gates.map(({ name, passed, detail }) =>
     `<tr><td><span class="mark ${passed ? "held" : "unknown"}">${
       sign(passed ? "held" : "unknown")
-    }${passed ? "shown" : "not shown"}</span></td><td>${escapeHtml(name)}</td><td>${
+    }${passed ? "passed" : "failed"}</span></td><td>${escapeHtml(name)}</td><td>${
       escapeHtml(detail)
     }</td></tr>`
   ).join("\n");
-  return `<h2>What had to be shown</h2>
-<p class="lead">A run counts only if all of this was seen; else its verdict is “unknown”, whatever the checker says.</p>
+  return `<h2>Coverage checks</h2>
+<p class="lead">A run passes only if all of these checks pass. Otherwise its verdict is “unknown”, unless it found a violation.</p>
 <div class="card scroll"><table><tbody>${rows}</tbody></table></div>`;
 }
 
@@ -157,8 +157,8 @@ function again(data: ReportData): string {
     `<a href="${escapeHtml(file)}">${escapeHtml(file.replace("nodes/", ""))}</a>`
   ).join("");
   const told = Object.entries(versions).map(([name, version]) => `${name} ${version}`).join(" · ");
-  return `<h2>Do it again</h2>
-<p class="lead">The seed fixes what clients ask and what is broken, not how the operating system schedules it.</p>
+  return `<h2>Repeat this run</h2>
+<p class="lead">The seed determines the random choices of clients and nemeses, but not the operating system’s scheduling.</p>
 <div class="card"><div class="again"><code>${escapeHtml(command)}</code>
 <button class="chip" id="copy">Copy</button></div>
 <div class="files">${files}</div></div>
@@ -179,7 +179,7 @@ export function reportPage(data: ReportData, checkerPage: string | undefined): s
   return htmlPage(
     `${data.word}: ${data.title}`,
     `<header>
-<div class="over">${LOGO}<span>Pontoon chaos bench</span><span class="right">${
+<div class="over">${LOGO}<span>Pontoon chaos runner</span><span class="right">${
       escapeHtml(data.results.startedAt.slice(0, 16).replace("T", " "))
     } UTC</span></div>
 <div class="verdict ${tone}">${sign(tone)}${data.word}</div>

@@ -30,7 +30,7 @@ export function verdictWord(valid: Valid): "Held" | "Violated" | "Unknown" {
 const SYSTEM_NAMES: Readonly<Record<string, string>> = {
   "pontoon": "Pontoon",
   "pontoon-deno-kv": "Pontoon through Deno.openKv()",
-  "pontoon-redis": "Pontoon through its Redis door",
+  "pontoon-redis": "Pontoon through its Redis frontend",
   "deno-kv": "Deno KV",
   "etcd": "etcd",
 };
@@ -42,7 +42,7 @@ export function systemTitle(name: string): string {
 /** Describes the system under test, including its mutant, if any. */
 export function subjectOf({ system, mutant }: Pick<RunOptions, "system" | "mutant">): string {
   const title = systemTitle(system);
-  return mutant === undefined ? title : `${title} with the known bug ${mutant}`;
+  return mutant === undefined ? title : `${title} with the mutant ${mutant}`;
 }
 
 /** Maximum number of fault kinds that are listed individually. */
@@ -50,14 +50,14 @@ const KINDS_MAX = 4;
 
 /** Summarizes the faults, for example "with 3 faults (2 × kill, 1 × pause)". */
 export function faultsText({ faults }: { readonly faults: readonly Fault[] }): string {
-  if (faults.length === 0) return "without a fault";
+  if (faults.length === 0) return "without faults";
   const counts = new Map<string, number>();
   for (const { kind } of faults) counts.set(kind, (counts.get(kind) ?? 0) + 1);
   if (counts.size > KINDS_MAX) {
-    return `through ${counted(faults.length, "fault")} of ${counts.size} kinds`;
+    return `with ${counted(faults.length, "fault")} of ${counts.size} kinds`;
   }
   const kinds = [...counts].map(([kind, count]) => `${count} × ${kind}`);
-  return `through ${counted(faults.length, "fault")} (${kinds.join(", ")})`;
+  return `with ${counted(faults.length, "fault")} (${kinds.join(", ")})`;
 }
 
 /** Property that each workload checks, if it is not single-key linearizability. */
@@ -76,14 +76,14 @@ export function sentenceOf(record: RunRecord): string {
   const { valid, counts, options, elections, elapsedMs, judgement } = record;
   const system = subjectOf(options);
   const done = counts.ok + counts.fail + counts.info;
-  if (valid === "unknown") return `This run of ${system} proves nothing.`;
+  if (valid === "unknown") return `This run of ${system} is inconclusive.`;
   const what = `${counted(done, "operation")} of ${options.workload} by ` +
     `${counted(options.concurrency, "client")} in ${seconds(elapsedMs)}`;
   if (valid === false) {
-    return `${system} broke its promise: among ${what}, ${
+    return `${system} violated its guarantees: ${what}, ${
       faultsText(record)
-    }, there is something ` +
-      `that no ${PROMISES[options.workload] ?? "linearizable"} system does.`;
+    }, produced a history ` +
+      `that no ${PROMISES[options.workload] ?? "linearizable"} system allows.`;
   }
   const changes = Math.max(0, elections.length - 1);
   const led = options.nodes === 1 || elections.length === 0
@@ -96,7 +96,7 @@ export function sentenceOf(record: RunRecord): string {
     ? `: ${conclusion.holds}`
     : verdict?.verdict === "unknown" && holds !== undefined
     ? ` are ${holds}`
-    : " have an order that explains every answer";
+    : " have an order that explains every response";
   return `${system} held: ${what}${shown}, ${faultsText(record)}${led}.`;
 }
 

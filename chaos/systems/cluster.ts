@@ -176,7 +176,7 @@ export class Cluster implements System {
     );
     this.#companion.start(companion);
     const urls = this.#members.map(({ http }) => `http://${http}/health/ready`);
-    await until("the companion serves", START_TIMEOUT_MS, async () => {
+    await until("the gateway is ready", START_TIMEOUT_MS, async () => {
       return (await Promise.all(urls.map(answers))).every(Boolean);
     });
   }
@@ -228,7 +228,7 @@ export class Cluster implements System {
         if (ends.length >= HOPELESS_ENDS) {
           const { code, reason } = ends.at(-1)!;
           throw new Error(
-            `${node.name} ends at each start: ${reason || "it says nothing"} (exit code ${code})`,
+            `${node.name} exits on every start: ${reason || "no output"} (exit code ${code})`,
           );
         }
         last = await statusAt(url);
@@ -238,7 +238,7 @@ export class Cluster implements System {
         await until(`${node.name} serves (${node.logFile})`, timeoutMs, serves);
       } catch (cause) {
         if (last === undefined || !(cause instanceof Error)) throw cause;
-        throw new Error(`${cause.message}: ${url} was answered ${last}`);
+        throw new Error(`${cause.message}: ${url} returned ${last}`);
       }
     };
     await Promise.all(this.#members.map(wait));

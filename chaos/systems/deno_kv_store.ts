@@ -91,7 +91,7 @@ export class KvStore implements Store {
         return { succeeded, revision, results: results.map((one) => dated(one, revision)) };
       }
     }
-    throw new StoreError(`no success in ${TRIES_MAX} tries against other transactions`);
+    throw new StoreError(`the transaction conflicted in all ${TRIES_MAX} attempts`);
   };
 
   async add(key: string, by: number): Promise<undefined> {
@@ -141,7 +141,7 @@ export function remoteStore(target: string): Store {
       return await opened;
     } catch (cause) {
       opened = undefined;
-      throw new StoreError(`the database can't be opened: ${cause}`);
+      throw new StoreError(`Cannot open the database: ${cause}`);
     }
   };
   return {

@@ -34,7 +34,7 @@ export class FaultyMachines implements Machines {
     this.#settings.set(node.name, settings);
     writeJson(control, { generation, settings });
     // A node that is down reads the settings when it starts.
-    await until(`the machine of ${node.name} is steered`, STEER_TIMEOUT_MS, () => {
+    await until(`${node.name} applies its fault settings`, STEER_TIMEOUT_MS, () => {
       if (!node.running || node.down) return true;
       return (readJson<MachineStatus>(status)?.generation ?? -1) >= generation;
     });

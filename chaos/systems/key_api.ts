@@ -92,7 +92,7 @@ type Json = Record<string, unknown>;
 
 function keyOf(document: Json): string {
   if (typeof document.key === "string") return document.key;
-  throw new RequestError("key is needed");
+  throw new RequestError("key is required");
 }
 
 function compareOf(document: Json): Compare {
@@ -113,7 +113,7 @@ function operationOf(document: Json): Operation {
 function textOf(document: Json): string {
   if ("json" in document) return JSON.stringify(document.json);
   if (typeof document.value === "string") return JSON.stringify(document.value);
-  throw new RequestError("value or json is needed");
+  throw new RequestError("value or json is required");
 }
 
 function conditionsOf(headers: Headers, key: string): Compare[] {
@@ -221,7 +221,7 @@ const INCREMENT = "/increment";
 
 async function handleIncrement(store: Store, request: Request, key: string): Promise<Response> {
   const { by = 1 } = await request.json();
-  if (!Number.isSafeInteger(by)) throw new RequestError("by is a whole number");
+  if (!Number.isSafeInteger(by)) throw new RequestError("by must be an integer");
   const value = await store.add?.(key, by);
   return Response.json({ key, ...(value === undefined ? {} : { value: String(value) }) });
 }
@@ -237,7 +237,7 @@ async function handleQueue(
   if (action === "jobs") return Response.json(await queues.look(queue));
   if (action === "take") return Response.json({ job: await queues.take(queue) ?? null });
   const { job } = await request.json();
-  if (typeof job !== "string") throw new RequestError("job is a text");
+  if (typeof job !== "string") throw new RequestError("job must be a string");
   await queues.push(queue, job);
   return Response.json({});
 }

@@ -146,8 +146,8 @@ export async function createSystem(options: SystemOptions): Promise<System> {
   const { kind, names, nodes, shape } = wanted(options);
   if (net === "proxy" && ANNOUNCED.has(options.name)) {
     throw new Error(
-      `Cannot cut the links of ${options.name} by a proxy, since its nodes announce their own addresses: ` +
-        "--net netns, as root; or --nemesis kill",
+      `Cannot proxy the links of ${options.name} because its nodes announce their own addresses: ` +
+        "use --net netns (as root) or --nemesis kill",
     );
   }
   if (net !== "netns") {

@@ -116,7 +116,7 @@ export class NodeProcess implements NodeControl {
     clearTimeout(timer);
     if (code !== undefined) return code;
     await this.kill();
-    throw new Error(`SIGTERM did not end the process within ${timeoutMs} ms`);
+    throw new Error(`the process did not exit within ${timeoutMs} ms of SIGTERM`);
   }
 
   async pause(): Promise<void> {

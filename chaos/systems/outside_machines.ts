@@ -143,6 +143,6 @@ class OutsideMachines implements Machines {
   }
 
   cutPower(): Promise<PowerCutLoss> {
-    return Promise.reject(new Error("Cannot cut the power: this system's disks are real ones"));
+    return Promise.reject(new Error("Cannot simulate power loss: this system uses real disks"));
   }
 }

@@ -33,7 +33,7 @@ function nodeIdOf(view: ClusterView | undefined, { name }: SystemNode): string |
 }
 
 function told(what: string, accepted: boolean): string {
-  return accepted ? what : `${what}, refused`;
+  return accepted ? what : `${what}, rejected`;
 }
 
 export class PontoonMembership implements Membership {
@@ -87,7 +87,7 @@ export class PontoonMembership implements Membership {
     await until(`${node.name} may be stopped`, timeoutMs, () => says("stoppable"));
     await this.#empty(node);
     await this.#cluster.restart(node);
-    await until(`${node.name} has its data again`, timeoutMs, () => says("ready"));
+    await until(`${node.name} has recovered its data`, timeoutMs, () => says("ready"));
   }
 
   async settled(timeoutMs: number): Promise<void> {
@@ -120,7 +120,7 @@ export class PontoonMembership implements Membership {
       return nodeId !== undefined && nodeId !== partition?.leaderNodeId &&
         partition?.replicas.some((one) => one.nodeId === nodeId && one.role === "voter");
     });
-    if (partition === undefined || to.length === 0) return "no other member could lead";
+    if (partition === undefined || to.length === 0) return "no other voter is available";
     const target = pick(random, to).name;
     const body = { partition: partition.partition, to: target };
     const accepted = await this.#ask("/cluster/transfer", body);
@@ -130,7 +130,7 @@ export class PontoonMembership implements Membership {
   async move(random: Random): Promise<string> {
     const view = await this.#anyView([]);
     const partitions = view?.partitions.filter(({ partition }) => partition !== 0) ?? [];
-    if (partitions.length === 0) return "there is no partition to be moved";
+    if (partitions.length === 0) return "there is no partition to move";
     const { partition, replicas } = pick(random, partitions);
     const has = (node: ClusterNode) =>
       replicas.some(({ nodeId }) => nodeId === nodeIdOf(view, node));

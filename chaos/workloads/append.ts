@@ -51,7 +51,7 @@ function append(key: string, element: string): Call {
         // Under an idempotency key, 412 is as definite as 200: this round had no effect.
         if (answer.status !== 412) return { type: "ok", output: null, ...placeOf(answer) };
       }
-      return { type: "fail", error: "lost every race" };
+      return { type: "fail", error: "conflict in every round" };
     },
   };
 }
@@ -91,7 +91,7 @@ class AppendRun implements WorkloadRun {
 
 export const appendWorkload: WorkloadDefinition = {
   name: "append",
-  summary: "appends to lists under idempotency keys: exactly once, however often they are sent",
+  summary: "appends to lists with idempotency keys: exactly once under retries",
   needs: ["kv", "conditions", "idempotency"],
   kinds: ["get", "append"],
   start: (settings) => new AppendRun(settings),

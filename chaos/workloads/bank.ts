@@ -140,7 +140,7 @@ class BankRun implements WorkloadRun {
       if (total === ACCOUNTS * BALANCE) continue;
       const { group } = input as unknown as GroupTxn;
       flaws.push({
-        message: `the accounts of ${group} held ${total} together instead of ${ACCOUNTS * BALANCE}`,
+        message: `the accounts of ${group} sum to ${total} instead of ${ACCOUNTS * BALANCE}`,
         calls: [call],
       });
     }
@@ -151,7 +151,7 @@ class BankRun implements WorkloadRun {
 export const bankWorkload: WorkloadDefinition = {
   name: "bank",
   summary:
-    "transfers between accounts, of one partition or several, on condition of both balances; money is conserved",
+    "conditional transfers between accounts, within and across partitions; the total is conserved",
   needs: ["txn"],
   kinds: ["read", "transfer"],
   start: (settings) => new BankRun(settings),

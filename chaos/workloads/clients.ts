@@ -85,7 +85,7 @@ export class Clients {
         if (outcome.type === "ok") break;
         if (performance.now() > deadlineMs) {
           throw new Error(
-            `it waited ${timeoutMs / 1000} s in vain until ${what} (${outcome.error})`,
+            `timed out after ${timeoutMs / 1000} s waiting until ${what} (${outcome.error})`,
           );
         }
         await sleep(DECIDE_PAUSE_MS);

@@ -42,8 +42,12 @@ class CounterRun implements WorkloadRun {
     const added = calls.filter(({ kind, outcome }) => kind === "add" && outcome?.type === "ok");
     return {
       flaws: this.#counters.flatMap((counter) => findMiscounts(calls, counter)),
-      holds: "no addition was lost, and none counted twice",
-      figures: [{ label: "additions", value: added.length.toLocaleString("en"), note: "answered" }],
+      holds: "no addition was lost or counted twice",
+      figures: [{
+        label: "additions",
+        value: added.length.toLocaleString("en"),
+        note: "acknowledged",
+      }],
     };
   }
 }
@@ -128,14 +132,14 @@ export function findMiscounts(calls: readonly RecordedCall[], counter: string): 
     if (by > 0) sums.set(value, call.call);
     if (!(value >= before.surely && value <= perhaps)) {
       const message =
-        `${counter}: additions of ${before.surely} to ${perhaps} were counted as ${value}`;
+        `${counter}: the value ${value} is outside the possible range ${before.surely} to ${perhaps}`;
       flaws.push({ message, calls: [call.call] });
     } else if (before.highest !== undefined && value < before.highest.value) {
-      const message = `${counter} fell from ${before.highest.value} to ${value}`;
+      const message = `${counter} decreased from ${before.highest.value} to ${value}`;
       flaws.push({ message, calls: [before.highest.call, call.call] });
     } else if (twin !== undefined) {
       flaws.push({
-        message: `${counter}: additions share the sum ${value}`,
+        message: `${counter}: two additions returned the same sum ${value}`,
         calls: [twin, call.call],
       });
     }
@@ -146,7 +150,7 @@ export function findMiscounts(calls: readonly RecordedCall[], counter: string): 
 
 export const counterWorkload: WorkloadDefinition = {
   name: "counter",
-  summary: "additions to counters, sent once, and reads",
+  summary: "increments without retries, and reads",
   needs: ["sums"],
   kinds: ["add", "read"],
   start: (settings) => new CounterRun(settings),

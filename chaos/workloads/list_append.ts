@@ -82,7 +82,7 @@ function transact(
         const { succeeded } = txnOutput(input, answer) as TxnOutput;
         if (succeeded) return { type: "ok", output, ...places(answer) };
       }
-      return { type: "fail", error: "lost every race" };
+      return { type: "fail", error: "conflict in every round" };
     },
   };
 }
@@ -136,7 +136,7 @@ class ListAppendRun implements WorkloadRun {
 export const listAppendWorkload: WorkloadDefinition = {
   name: "list-append",
   summary:
-    "transactions that read and append to lists of a key group, which may have no tag, judged by their cycles",
+    "transactions that read and append to lists, within and across partitions, checked for cycles",
   needs: ["txn"],
   kinds: ["read", "append"],
   start: (settings) => new ListAppendRun(settings),

@@ -128,7 +128,7 @@ class LockRun implements WorkloadRun {
     ]);
     return {
       flaws,
-      holds: "one holder at a time, no write under an old token, and every increment counted once",
+      holds: "one holder at a time, no write with a stale token, and every increment counted once",
       figures: [
         {
           label: "locks held",
@@ -136,7 +136,7 @@ class LockRun implements WorkloadRun {
           note: "each with a greater token",
         },
         { label: "guarded writes", value: writes.toLocaleString("en"), note: "accepted" },
-        { label: "increments", value: counted.length.toLocaleString("en"), note: "answered" },
+        { label: "increments", value: counted.length.toLocaleString("en"), note: "acknowledged" },
       ],
     };
   }
@@ -188,7 +188,7 @@ function findOldTokens(held: readonly RecordedCall[], lock: string): Flaw[] {
     }
     if (newest === undefined || one.token >= newest.token) continue;
     flaws.push({
-      message: `${lock}: a write under token ${one.token} came after one under ${newest.token}`,
+      message: `${lock}: a write with token ${one.token} came after one with token ${newest.token}`,
       calls: [newest.call.call, one.call.call],
     });
   }
@@ -221,7 +221,7 @@ function findTwoHolders(
 
 export const lockWorkload: WorkloadDefinition = {
   name: "lock",
-  summary: "locks whose holders pause too long and write on, and counters; tokens protect",
+  summary: "locks whose holders stall and then write with fencing tokens, and counters",
   needs: ["locks", "sums", "txn", "idempotency"],
   kinds: ["hold", "add"],
   start: (settings) => new LockRun(settings),

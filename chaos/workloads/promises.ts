@@ -33,14 +33,14 @@ function modelOf(promise: string): ConsistencyModel | undefined {
 /** Returns why `workload` cannot be checked against the model `promise`, or undefined if it can. */
 export function promiseObstacle(workload: string, promise: string): string | undefined {
   if (promise === EVENTUAL) {
-    return workload === "register" ? undefined : `${EVENTUAL} is judged by the workload register`;
+    return workload === "register" ? undefined : `${EVENTUAL} requires the workload register`;
   }
   if (modelOf(promise) === undefined) {
-    return "it takes sequential, eventual, or a model like snapshot-isolation or serializable";
+    return "expected sequential, eventual, or a model such as snapshot-isolation or serializable";
   }
   return workload in JUDGES
     ? undefined
-    : `${promise} is judged by the workloads ${Object.keys(JUDGES).join(", ")}`;
+    : `${promise} requires one of the workloads ${Object.keys(JUDGES).join(", ")}`;
 }
 
 /** Returns a variant of `workload` that is checked against the model `promise`. */
@@ -53,7 +53,7 @@ export function underPromise(workload: WorkloadDefinition, promise: string): Wor
         ? new ConvergingRun(run, settings)
         : withoutModel(run, ({ calls }) => ({
           flaws: JUDGES[workload.name]!(calls, modelOf(promise)!),
-          holds: `nothing that ${promise} forbids`,
+          holds: `no anomaly that ${promise} forbids`,
           figures: [],
         }));
     },
@@ -140,7 +140,7 @@ class ConvergingRun implements WorkloadRun {
       const { f, key } = input as unknown as KeyCall;
       const value = f === "get" && outcome?.type === "ok" ? valueIn(outcome) : null;
       return value === null || written.get(key)?.has(value) ? [] : [{
-        message: `${key} was read as ${JSON.stringify(value)}, which nobody wrote`,
+        message: `${key} was read as ${JSON.stringify(value)}, which no client wrote`,
         calls: [call],
       }];
     });
@@ -148,7 +148,7 @@ class ConvergingRun implements WorkloadRun {
       for (const [key, answers] of this.#divided()) {
         const said = [...answers].map(([at, value]) => `n${at + 1} ${JSON.stringify(value)}`);
         flaws.push({
-          message: `nodes never came to agree on ${key}: ${said.join(", ")}`,
+          message: `nodes never converged on ${key}: ${said.join(", ")}`,
           calls: [],
         });
       }
@@ -156,13 +156,16 @@ class ConvergingRun implements WorkloadRun {
         if (!acknowledged.has(key) || [...answers.values()].some((value) => value !== null)) {
           continue;
         }
-        flaws.push({ message: `${key} had acknowledged writes, and no node has any`, calls: [] });
+        flaws.push({
+          message: `${key} had acknowledged writes, but no node has a value`,
+          calls: [],
+        });
       }
     }
     return {
       flaws,
-      holds: "all nodes came to agree, on values that were written",
-      ...(isComplete ? {} : { undecided: "the final reads did not come to an end" }),
+      holds: "all nodes converged on values that were written",
+      ...(isComplete ? {} : { undecided: "the final reads did not complete" }),
       figures: [],
     };
   }

@@ -92,8 +92,8 @@ class QueueRun implements WorkloadRun {
     );
     return {
       flaws: this.#queues.flatMap((queue) => findMisgiven(calls, queue)),
-      holds: "each job was given once, or its answer is known to be lost, and none went missing",
-      figures: [{ label: "jobs", value: given.length.toLocaleString("en"), note: "given" }],
+      holds: "no job was lost or delivered twice",
+      figures: [{ label: "jobs", value: given.length.toLocaleString("en"), note: "delivered" }],
     };
   }
 }
@@ -110,7 +110,7 @@ export function findMisgiven(calls: readonly RecordedCall[], queue: string): Fla
     const before = givenBy.get(job);
     givenBy.set(job, call);
     if (before === undefined) continue;
-    flaws.push({ message: `${queue}: ${job} was given twice`, calls: [before, call] });
+    flaws.push({ message: `${queue}: ${job} was delivered twice`, calls: [before, call] });
   }
   if (last?.outcome?.type !== "ok") return flaws;
   const { waiting, taken } = last.outcome.output as unknown as {
@@ -119,7 +119,7 @@ export function findMisgiven(calls: readonly RecordedCall[], queue: string): Fla
   };
   const known = new Set([...waiting, ...taken]);
   if (known.size < waiting.length + taken.length) {
-    flaws.push({ message: `${queue} has a job twice`, calls: [last.call] });
+    flaws.push({ message: `${queue} contains a job twice`, calls: [last.call] });
   }
   for (const call of own) {
     const { job } = inputOf(call);
@@ -130,7 +130,7 @@ export function findMisgiven(calls: readonly RecordedCall[], queue: string): Fla
     const call = givenBy.get(job);
     if (call === undefined) continue;
     flaws.push({
-      message: `${queue}: ${job} was given, and waits again`,
+      message: `${queue}: ${job} was delivered but is waiting again`,
       calls: [call, last.call],
     });
   }
@@ -140,8 +140,8 @@ export function findMisgiven(calls: readonly RecordedCall[], queue: string): Fla
     ).length;
   const toNobody = taken.filter((job) => !givenBy.has(job));
   if (toNobody.length > unanswered) {
-    const message = `${queue}: ${toNobody.length} jobs were taken for nobody, and ${unanswered} ` +
-      "answers were lost";
+    const message = `${queue}: ${toNobody.length} jobs were taken but never delivered, and only ` +
+      `${unanswered} takes were indeterminate`;
     flaws.push({ message, calls: [last.call] });
   }
   return flaws;
@@ -149,7 +149,7 @@ export function findMisgiven(calls: readonly RecordedCall[], queue: string): Fla
 
 export const queueWorkload: WorkloadDefinition = {
   name: "queue",
-  summary: "jobs that are pushed and taken, in lists and streams",
+  summary: "job queues on lists and streams",
   needs: ["queues"],
   kinds: ["push", "take"],
   start: (settings) => new QueueRun(settings),

@@ -126,7 +126,7 @@ export const casRegister: WorkloadDefinition = {
 
 export const kvWorkload: WorkloadDefinition = {
   name: "kv",
-  summary: "everything that /key can do: get, put, delete, every condition",
+  summary: "all /key operations: get, put and delete, with every condition",
   needs: ["kv", "conditions"],
   kinds: ["get", "put", "cas", "delete", "create"],
   start: (settings) =>

@@ -182,19 +182,21 @@ export function pageFlaw(input: ScanInput, output: ScanOutput): string | undefin
   const { reverse, behind } = input;
   let last = behind;
   for (const { key } of output.keys) {
-    if (!key.startsWith(PREFIX)) return `a page of ${PREFIX}… holds ${key}`;
+    if (!key.startsWith(PREFIX)) return `a page for the prefix ${PREFIX} contains ${key}`;
     if (last !== null && isBehind(key, last, reverse)) {
-      return `a page gives ${key} after ${last}, ${reverse ? "downwards" : "upwards"}`;
+      return `a page returns ${key} after ${last} in ${reverse ? "descending" : "ascending"} order`;
     }
     last = key;
   }
-  if (output.keys.length > PAGE) return `a page of ${PAGE} holds ${output.keys.length} keys`;
+  if (output.keys.length > PAGE) {
+    return `a page limited to ${PAGE} contains ${output.keys.length} keys`;
+  }
   return undefined;
 }
 
 export const scanWorkload: WorkloadDefinition = {
   name: "scan",
-  summary: "scans in pages, both ways, while keys come and go",
+  summary: "paginated scans in both directions, concurrent with puts and deletes",
   needs: ["kv", "scan"],
   kinds: ["page", "put", "delete"],
   partitions: 3,

@@ -120,7 +120,7 @@ export class Session {
     if (body === undefined) {
       // The status alone decides a PUT or DELETE, but reads and POSTs need their body.
       if (response.ok && (request.reads || request.method === "POST")) {
-        return { kind: undecided, error: `${status} with half a body` };
+        return { kind: undecided, error: `${status} with a truncated body` };
       }
       body = {};
     }
@@ -140,7 +140,7 @@ export class Session {
     if (status >= 500) return { kind: undecided, error };
     throw new ContractError(
       `${node.name}, ${request.method} ${request.path}`,
-      `${request.decided.join(", ")}, or 503 for what did not happen`,
+      `${request.decided.join(", ")}, or 503 if the request was not applied`,
       error,
     );
   }
@@ -194,7 +194,7 @@ function innermostOf(error: unknown): string {
 }
 
 function briefly(cause: unknown, text: string): string {
-  if (cause instanceof DOMException && cause.name === "TimeoutError") return "no answer in time";
+  if (cause instanceof DOMException && cause.name === "TimeoutError") return "request timed out";
   if (/refused/i.test(text)) return "connection refused";
   if (/reset/i.test(text)) return "connection reset";
   if (/closed|broken pipe|incomplete/i.test(text)) return "connection closed";

@@ -110,7 +110,7 @@ class SetRun implements WorkloadRun {
 
 export const setWorkload: WorkloadDefinition = {
   name: "set",
-  summary: "adds, removals and whole reads of sets, an element a key of one group",
+  summary: "adds, removes and full reads of sets, with one key per element",
   needs: ["kv", "txn"],
   kinds: ["add", "remove", "contains", "read"],
   start: (settings) => new SetRun(settings),

@@ -215,33 +215,33 @@ function judge(
     const agedMs = other.doneMs! - lease.atMs;
     const earliestMs = ttlMs - EARLY_SLACK_MS - stepMs(lease.atMs, other.doneMs!, evidence);
     return agedMs < earliestMs && !isClouded(lease.atMs, other.doneMs!, evidence)
-      ? `${key} had ${ttlMs} ms to live and was gone after at most ${agedMs.toFixed(0)} ms`
+      ? `${key} had a TTL of ${ttlMs} ms but expired after at most ${agedMs.toFixed(0)} ms`
       : undefined;
   }
   if (status !== 200 || other.kind !== "read") return undefined;
   const endMs = lease.doneMs! + ttlMs;
   const overdueMs = other.atMs - endMs;
   if (overdueMs <= lateMs) return undefined;
-  const late = `${key} had ${ttlMs} ms to live and was still there ${
+  const late = `${key} had a TTL of ${ttlMs} ms but still existed ${
     overdueMs.toFixed(0)
-  } ms after its time`;
+  } ms after its deadline`;
   const before = evidence.faults.filter(({ atMs }) => atMs <= other.doneMs!);
   if (before.every(({ untilMs }) => untilMs + SETTLE_MS < lease.atMs)) {
-    return `${late}, with nothing broken`;
+    return `${late}, with no recent fault`;
   }
   // An acknowledged write proves that the store's clock has advanced to about that write's start.
   const writtenMs = latestWriteMs - endMs;
   // The store's clock may lag by `VOTE_AGE_MS` after a leader change.
   return writtenMs > VOTE_AGE_MS + lateMs && !before.some(({ kind }) => kind.startsWith("clock-"))
-    ? `${late}, though a write sent ${
+    ? `${late}, although a write sent ${
       writtenMs.toFixed(0)
-    } ms after that time was acknowledged before`
+    } ms after the deadline had been acknowledged`
     : undefined;
 }
 
 export const ttlWorkload: WorkloadDefinition = {
   name: "ttl",
-  summary: "keys that expire: never early, never back, not late",
+  summary: "keys with TTLs: they never expire early or late, and never reappear",
   needs: ["kv", "ttl"],
   kinds: ["lease", "read", "take"],
   start: (settings: WorkloadSettings) => new TtlRun(settings),

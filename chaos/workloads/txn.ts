@@ -35,7 +35,7 @@ class TxnRun implements WorkloadRun {
   readonly model = kvTxnByGroup();
   readonly decidedBeside = {
     timeoutMs: 5000,
-    holds: "without a cycle among the transactions' dependencies",
+    holds: "free of dependency cycles",
   };
   readonly #groups: Rotation;
   readonly #random: Random;

@@ -86,7 +86,7 @@ class WatchRun implements WorkloadRun {
 
   flaws({ calls }: Evidence): readonly Flaw[] {
     const partitions = new Set(this.#watchers.flatMap(({ sessions }) => [...sessions.keys()]));
-    if (partitions.size === 0) throw new Error("no watcher was told anything");
+    if (partitions.size === 0) throw new Error("no watcher received any event");
     const flaws: Flaw[] = [];
     for (const partition of partitions) {
       const writes = writesOf(calls, partition);
@@ -132,7 +132,7 @@ function writesOf(calls: readonly RecordedCall[], partition: string): WatchedWri
 
 export const watchWorkload: WorkloadDefinition = {
   name: "watch",
-  summary: "writes under the eyes of watchers who break off and resume on any node",
+  summary: "writes observed by watchers that disconnect and resume on any node",
   needs: ["kv", "watch"],
   kinds: ["put", "delete"],
   partitions: 3,

@@ -71,7 +71,7 @@ export class Watcher {
     const done = () => [...revisions].every(([id, revision]) => this.#reached(id) >= revision);
     for (let i = 0; !done() && !this.#gone; i++) {
       if (performance.now() > deadlineMs) {
-        throw new Error(`a watcher was not told of everything within ${timeoutMs / 1000} s`);
+        throw new Error(`a watcher did not catch up within ${timeoutMs / 1000} s`);
       }
       const nodes = this.#options.nodes();
       await this.#connect(nodes[i % nodes.length]!, deadlineMs - performance.now(), done);

@@ -3,7 +3,7 @@
 import { assertRejects } from "@std/assert";
 import { bounded } from "../../chaos/bounded.ts";
 
-Deno.test("bounded() ends with its part, whatever that comes to", async () => {
+Deno.test("bounded() resolves or rejects with its task", async () => {
   await bounded(undefined, "nothing", () => false);
   await bounded(Promise.resolve(1), "a part", () => false);
   await assertRejects(
@@ -13,7 +13,7 @@ Deno.test("bounded() ends with its part, whatever that comes to", async () => {
   );
 });
 
-Deno.test("bounded() names a part that goes on after it should have stopped", async () => {
+Deno.test("bounded() rejects, naming the task, if the task outlives the stop request", async () => {
   await assertRejects(
     () => bounded(new Promise(() => {}), "the clients", () => true, 1),
     Error,

@@ -50,7 +50,7 @@ function results(
   };
 }
 
-Deno.test("a campaign begins with a canary and is held only if that was caught", () => {
+Deno.test("a campaign starts with a canary and passes only if the canary is caught", () => {
   const { runs } = planned();
   assertEquals(runs.map(({ isCanary }) => isCanary), [true, false, false, false, false]);
   const finish = (canary: RunResults["valid"], rest: RunResults["valid"]) =>
@@ -62,7 +62,7 @@ Deno.test("a campaign begins with a canary and is held only if that was caught",
   assertEquals(campaignVerdict(finish(false, true).slice(0, 4), 5), "unknown");
 });
 
-Deno.test("a campaign goes on where it stopped: what was interrupted is done again", () => {
+Deno.test("a resumed campaign keeps completed runs and repeats interrupted ones", () => {
   const dir = Deno.makeTempDirSync();
   try {
     const plan = planned();
@@ -84,21 +84,21 @@ Deno.test("a campaign goes on where it stopped: what was interrupted is done aga
   }
 });
 
-Deno.test("timeLeftMs() goes by what runs took beyond their time limit", () => {
+Deno.test("timeLeftMs() adds the mean overhead of completed runs to the time limits", () => {
   const { runs } = planned();
   const left = runs.slice(1);
   assertEquals(timeLeftMs(left, [{ timeLimitMs: 10_000, tookMs: 13_000 }]), 4 * 13_000);
   assertEquals(timeLeftMs([], []), 0);
 });
 
-Deno.test("overviewPage() tells what happened, escapes what it quotes and links each report", () => {
+Deno.test("overviewPage() states the verdict, escapes quoted text and links each report", () => {
   const plan = planned();
   const finished = plan.runs.map((one, i) => ({
     planned: one,
     results: results(one, one.isCanary ? false : i !== 2),
   }));
   const html = overviewPage(plan, finished);
-  assertStringIncludes(html, "Pontoon broke its promise in 1 run of 4.");
+  assertStringIncludes(html, "Pontoon violated its guarantees in 1 run of 4.");
   assertStringIncludes(html, "a &lt;stale> read");
   for (const { options } of plan.runs) assertStringIncludes(html, `${runName(options)}/index.html`);
 });

@@ -22,7 +22,7 @@ async function bench(
   const tool = new BenchTool([...args, "--seed", `${SEED}`]);
   try {
     const end = await tool.ended();
-    assertEquals(processesWith(tool.dir), [], "something is left running");
+    assertEquals(processesWith(tool.dir), [], "processes are still running");
     check(tool.dir, end);
   } finally {
     await tool.dispose();
@@ -38,14 +38,14 @@ function assertCaught(dir: string): void {
 
 const [canary, ...others] = WRONG_SYSTEMS;
 
-Deno.test("a campaign: pontoon holds while nodes are killed, and the canary is caught", async () => {
+Deno.test("in a campaign, pontoon passes under kills and the canary is caught", async () => {
   const args = ["--nemesis", "kill,none", "--time-limit", "5s", "--canary", canary];
   await bench(args, (dir, { code, output }) => {
     assertEquals(code, 0, output);
     const campaign = `${dir}/campaign-${SEED}`;
     assertStringIncludes(output, `caught: ${canary}`);
-    assertStringIncludes(output, "3 of 3 runs came out as they should");
-    assertStringIncludes(Deno.readTextFileSync(`${campaign}/index.html`), "held in all of 2 runs");
+    assertStringIncludes(output, "3 of 3 runs had the expected result");
+    assertStringIncludes(Deno.readTextFileSync(`${campaign}/index.html`), "passed all of 2 runs");
     assertCaught(`${campaign}/${canary}-register-none-${SEED}`);
     const run = `${campaign}/pontoon-register-kill-${SEED}`;
     const results = resultsIn(run);
@@ -62,27 +62,27 @@ Deno.test("a campaign: pontoon holds while nodes are killed, and the canary is c
   });
 });
 
-Deno.test("workloads with judges of their own hold on a cluster that nothing breaks", async () => {
+Deno.test("workloads with their own checkers pass on a cluster without faults", async () => {
   const workloads = ["ttl", "lock", "scan", "watch"];
   const what = ["--workload", workloads.join(), "--nemesis", "none", "--canary", "none"];
   // Twice the time needed to pass the coverage check of each operation kind.
   await bench([...what, "--time-limit", "2s", "--rate", "400"], (_dir, { code, output }) => {
     assertEquals(code, 0, output);
-    assertStringIncludes(output, "4 of 4 runs came out as they should");
+    assertStringIncludes(output, "4 of 4 runs had the expected result");
   });
 });
 
-Deno.test("pontoon holds while clients hang up, stop reading and die at all its doors", async () => {
+Deno.test("pontoon passes with misbehaving clients on all its frontends", async () => {
   const what = ["--system", "pontoon-redis", "--workload", "register", "--nemesis", "clients"];
   await bench([...what, "--canary", "none", "--time-limit", "6s"], (dir, { code, output }) => {
     assertEquals(code, 0, output);
     const { faults } = resultsIn(`${dir}/pontoon-redis-register-clients-${SEED}`);
-    assert(faults.some(({ detail }) => /[1-9]\d* answers left/.test(detail)), output);
+    assert(faults.some(({ detail }) => /[1-9]\d* responses abandoned/.test(detail)), output);
   });
 });
 
 for (const system of others) {
-  Deno.test(`${system} is caught`, async () => {
+  Deno.test(`the buggy system ${system} is caught`, async () => {
     const nemesis = system === "wrong-unsynced" ? "kill-all" : "none";
     const args = ["--system", system, "--nemesis", nemesis, "--time-limit", "4s"];
     await bench(args, (dir, { code, output }) => {
@@ -97,7 +97,7 @@ Deno.test("usage errors exit with 64 and start nothing", async () => {
   try {
     const { code, output } = await tool.ended();
     assertEquals(code, 64);
-    assertStringIncludes(output, "--nemesis takes");
+    assertStringIncludes(output, "--nemesis must be one of");
     assertEquals([...Deno.readDirSync(tool.dir)], []);
   } finally {
     await tool.dispose();

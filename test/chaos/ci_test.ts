@@ -10,14 +10,14 @@ const runs = [[true, ""], [false, "a <b> & \0 | c"], ["unknown", "nothing\nbit"]
   }),
 );
 
-Deno.test("JUnit's XML tells violations from runs that proved nothing, whatever a store prints", () => {
+Deno.test("JUnit XML distinguishes violations from inconclusive runs and escapes system output", () => {
   const text = junitXml(runs as never);
   assertStringIncludes(text, 'tests="3" failures="1" errors="1"');
   assertStringIncludes(text, '<failure message="a &lt;b> &amp;  | c">');
   assertEquals(text.match(/<testcase /g)!.length, 3);
 });
 
-Deno.test("the summary is one row a run", () => {
+Deno.test("the summary has one row per run", () => {
   const lines = summaryTable(runs as never).trimEnd().split("\n");
   assertEquals(lines.length, 5);
   assertStringIncludes(lines[3]!, "violation | `a <b> & \\u0000 \\| c` |");

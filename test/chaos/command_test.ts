@@ -22,7 +22,7 @@ Deno.test("parseCommand() plans one run by default", () => {
   assertEquals(nemeses, ["kill", "partition"]);
 });
 
-Deno.test("a program gets short runs in turn, until one shows what is wrong", () => {
+Deno.test("a cmd: program defaults to a series of short runs that stops at the first violation", () => {
   const { runs, untilFound, byOffers } = parseCommand(
     ["--system", "cmd:./store {port}"],
     () => 1,
@@ -41,7 +41,7 @@ Deno.test("a program gets short runs in turn, until one shows what is wrong", ()
   assertEquals((one as Command & { kind: "runs" }).runs.map(({ nemeses }) => nemeses), [["kill"]]);
 });
 
-Deno.test("command lines of Maelstrom's course are taken as they are typed", () => {
+Deno.test("command lines from the Maelstrom tutorial are accepted unchanged", () => {
   const line = "test -w broadcast --bin ./node --node-count 5 --time-limit 20 --rate 0.5 " +
     "--nemesis partition --nemesis-interval 3 --test-count 2 --log-stderr";
   const { runs } = runsOf(line);
@@ -67,14 +67,14 @@ Deno.test("command lines of Maelstrom's course are taken as they are typed", () 
   ) assert(runsOf(`test ${line}`).runs.length > 0, line);
 });
 
-Deno.test("with Maelstrom's words a list of faults is one run, and what is no flag is for the node", () => {
+Deno.test("in Maelstrom syntax, a nemesis list is one run and positional arguments go to the node", () => {
   const { runs } = runsOf("test --bin ./node --nemesis kill,partition -- --verbose 3");
   assertEquals(runs.map(({ nemeses }) => nemeses), [["kill", "partition"]]);
   assertEquals(runs[0]!.system, "maelstrom:./node --verbose 3");
   assertThrows(() => runsOf("test --bin ./node –-nemesis partition"), UsageError, "–-nemesis");
 });
 
-Deno.test("parseCommand() makes a run of each pair, a plus keeps nemeses together", () => {
+Deno.test("parseCommand() plans a run per workload and nemesis, and + combines nemeses", () => {
   const { runs } = runsOf("--workload register,bank --nemesis none,kill+pause --runs 2 --seed 5");
   assertEquals(
     runs.map(({ workload, nemeses, seed }) => `${workload} ${nemeses.join("+")} ${seed}`),
@@ -85,7 +85,7 @@ Deno.test("parseCommand() makes a run of each pair, a plus keeps nemeses togethe
   );
 });
 
-Deno.test("parseCommand() takes each workload and each nemesis by one word", () => {
+Deno.test('parseCommand() expands "each" to all workloads and nemeses', () => {
   const { runs } = runsOf("--workload each --nemesis each");
   const proxied = MAIN_NEMESES.filter(({ needs }) => !needs.includes("packet-loss"));
   const { features } = TRAITS.pontoon;
@@ -95,7 +95,7 @@ Deno.test("parseCommand() takes each workload and each nemesis by one word", () 
   assertEquals(runs.length, own.length * proxied.length);
 });
 
-Deno.test("by that word a system gets only what it can do and suffer", () => {
+Deno.test('"each" selects only the workloads and nemeses that the system supports', () => {
   const plan = (system: string) => {
     const { runs } = runsOf(`--system ${system} --workload each --nemesis each`);
     return [
@@ -112,7 +112,7 @@ Deno.test("by that word a system gets only what it can do and suffer", () => {
   assert(ofMessages!.has("partition") && !ofMessages!.has("kill"));
 });
 
-Deno.test("--fault makes a nemesis, which strikes where no other is asked for", () => {
+Deno.test("--fault defines a nemesis, which is the default if --nemesis is absent", () => {
   const fault = "mess: touch x / rm x";
   const plan = (...more: string[]) => {
     const command = parseCommand(["--system", "etcd", "--fault", fault, ...more], () => 77);
@@ -121,34 +121,38 @@ Deno.test("--fault makes a nemesis, which strikes where no other is asked for", 
   assertEquals([plan().nemeses, plan().faults], [["mess"], [fault]]);
   assertEquals(plan("--nemesis", "kill+mess").nemeses, ["kill", "mess"]);
   assertStringIncludes(commandOf(plan()), `--fault '${fault}' --nemesis mess`);
-  assertThrows(() => plan("--fault", "kill: a / b"), UsageError, "there is a nemesis kill already");
+  assertThrows(
+    () => plan("--fault", "kill: a / b"),
+    UsageError,
+    "a nemesis named kill already exists",
+  );
 });
 
-Deno.test("parseCommand() reads times with their units", () => {
+Deno.test("parseCommand() parses durations with units", () => {
   for (const [text, ms] of [["60s", 60_000], ["500ms", 500], ["2m", 120_000], ["7", 7000]]) {
     assertEquals(runsOf(`--time-limit ${text}`).runs[0]!.timeLimitMs, ms);
   }
 });
 
-Deno.test("parseCommand() refuses what it does not know, and says which flag", () => {
+Deno.test("parseCommand() rejects invalid values and names the flag", () => {
   for (
     const [line, words] of [
-      ["--system mysql", "--system takes pontoon"],
-      ["--workload none", "--workload takes register"],
-      ["--nemesis kil", "--nemesis takes all"],
-      ["--nodes 0", "--nodes takes a whole number"],
-      ["--rate 1e3", "--rate takes a number"],
-      ["--time-limit soon", "--time-limit takes a time"],
-      ["--time-limit 0s", "--time-limit takes a time"],
-      ["--clients wild", "--clients takes mixed"],
-      ["--net air", "--net takes proxy"],
+      ["--system mysql", "--system must be one of pontoon"],
+      ["--workload none", "--workload must be one of register"],
+      ["--nemesis kil", "--nemesis must be one of all"],
+      ["--nodes 0", "--nodes must be an integer"],
+      ["--rate 1e3", "--rate must be a non-negative number"],
+      ["--time-limit soon", "--time-limit must be a duration"],
+      ["--time-limit 0s", "--time-limit must be a duration"],
+      ["--clients wild", "--clients must be one of mixed"],
+      ["--net air", "--net must be one of proxy"],
       ["--system cmd:./store", "it has no {port}"],
       ["--system cmd:./store>{port}", "> needs a shell"],
-      ["--system cmd:{prot}", "there is no {prot}"],
-      ["--ready /health", "--ready is for systems of the form cmd:"],
-      ["--system cmd:{port} --leader me", "--leader takes a path"],
-      ["--mutant none-such", "--mutant takes a name"],
-      ["--system etcd --mutant ack-before-fsync", "--mutant is for pontoon"],
+      ["--system cmd:{prot}", "unknown placeholder {prot}"],
+      ["--ready /health", "--ready requires a system of the form cmd:"],
+      ["--system cmd:{port} --leader me", "--leader must be a path"],
+      ["--mutant none-such", "--mutant must be a name"],
+      ["--system etcd --mutant ack-before-fsync", "--mutant requires --system pontoon"],
       ["--frobnicate", "--frobnicate"],
       ["extra", "extra"],
     ] as const
@@ -158,7 +162,7 @@ Deno.test("parseCommand() refuses what it does not know, and says which flag", (
   }
 });
 
-Deno.test("a program's run is named by its program, and its command can be pasted", () => {
+Deno.test("a cmd: run is named after its program, and its command survives shell quoting", () => {
   const system = "cmd:X='1 2' python3 '/a b/it is.py' {port} --data {data}";
   const args = ["--system", system, "--ready", "/up?x=1", "--nemesis", "kill"];
   const command = parseCommand(args, () => 77) as Command & { kind: "runs" };
@@ -184,7 +188,7 @@ Deno.test("a program's run is named by its program, and its command can be paste
   }
 });
 
-Deno.test("commandOf() gives the command that plans the same run", () => {
+Deno.test("commandOf() returns a command that plans the same run", () => {
   const { runs } = runsOf(
     "--mutant ack-before-fsync --workload txn --nemesis kill+slow --nodes 5 --seed 9 --time-limit 1.5s",
   );

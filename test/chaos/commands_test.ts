@@ -13,7 +13,7 @@ function arena(dataDir: string): Arena {
   return { system, random: seededRandom(1), stopped: () => false };
 }
 
-Deno.test("a fault's commands break and mend the node that it hits", async () => {
+Deno.test("a custom fault runs its inject and heal commands for the target node", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pontoon chaos " });
   const names = () => [...Deno.readDirSync(dir)].map(({ name }) => name);
   const [nemesis] = nemesesNamed(["rules"], [
@@ -27,22 +27,22 @@ Deno.test("a fault's commands break and mend the node that it hits", async () =>
   Deno.removeSync(dir);
 });
 
-Deno.test("a fault that does not begin has not bitten, and one that can't be ended stops the run", async () => {
+Deno.test("a failed injection has no effect, and a failed heal aborts the run", async () => {
   const failed = await commandNemesis("f: ls /no/such/place / false").strike(arena("/"));
   const { bit, detail } = await failed!.verify();
   assertEquals(bit, false);
   assertStringIncludes(detail, "no/such/place");
   await failed!.heal();
   const stuck = await commandNemesis("f: true / ls /no/such/place").strike(arena("/"));
-  await assertRejects(() => stuck!.heal(), Error, "Cannot end the fault f");
+  await assertRejects(() => stuck!.heal(), Error, "Cannot heal the fault f");
 });
 
-Deno.test("what is no fault is refused with the reason", () => {
+Deno.test("an invalid fault definition is rejected with the reason", () => {
   for (
     const [text, reason] of [
       ["true / false", "NAME: COMMAND / COMMAND"],
       ["f: true", "NAME: COMMAND / COMMAND"],
-      ["f: tc {pid} / true", "there is no {pid}"],
+      ["f: tc {pid} / true", "unknown placeholder {pid}"],
       ["f: a | b / true", "| needs a shell"],
     ] as const
   ) {

@@ -23,7 +23,7 @@ const marks: DiagramMark[] = [
   { atMs: 599, node: undefined, kind: "failure", label: "one leader per term" },
 ];
 
-Deno.test("renderDiagram() draws lifelines, the last messages, elections, deaths and faults", () => {
+Deno.test("renderDiagram() draws lifelines, the last messages, elections, crashes and faults", () => {
   const svg = renderDiagram({
     title: "a <title>",
     nodes: ["n0", "n1"],

@@ -13,7 +13,7 @@ async function transactWith(answer: unknown, operations: readonly Operation[]) {
   return await etcdStore(`127.0.0.1:${server.addr.port}`).transact([], operations, []);
 }
 
-Deno.test("etcdStore() gives no revision to a transaction that changed nothing", async () => {
+Deno.test("etcdStore() returns no revision for a transaction that changed nothing", async () => {
   // The header holds the previous write's revision, which must not be reported for two
   // transactions.
   const operations = [{ op: "get", key: "a" }, { op: "delete", key: "b" }] as const;
@@ -34,7 +34,7 @@ Deno.test("etcdStore() gives no revision to a transaction that changed nothing",
   assertEquals(done.revision, 229);
 });
 
-Deno.test("etcdStore() refuses the comparison that etcd understands differently, and sends nothing", async () => {
+Deno.test("etcdStore() rejects a != value comparison without sending it", async () => {
   const unlike = { key: "a", op: "!=", text: "1" } as const;
   // Nothing listens on this port, so sending the request would fail with a different error.
   const store = etcdStore("127.0.0.1:1");

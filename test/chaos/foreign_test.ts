@@ -50,7 +50,7 @@ function benchOf(name: string, dir: string): string {
 
 for (const [name, need] of Object.entries(SYSTEMS)) {
   Deno.test({
-    name: `${name}: another node takes over, and a bench that is killed leaves no process`,
+    name: `${name} fails over, and a killed runner leaves no process`,
     ignore: lacks(need),
     async fn() {
       const dir = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
@@ -68,14 +68,14 @@ for (const [name, need] of Object.entries(SYSTEMS)) {
       } finally {
         bench.kill("SIGKILL");
         await bench.status;
-        await until("all is gone", 20_000, () => processesWith(dir).length === 0);
+        await until("all processes have exited", 20_000, () => processesWith(dir).length === 0);
         Deno.removeSync(dir, { recursive: true });
       }
     },
   });
 }
 
-Deno.test("shardsIn() names each shard by its first slot, and leaves out who has failed", () => {
+Deno.test("shardsIn() names each shard by its first slot and reports no leader for a failed master", () => {
   const text = [
     "a1 10.0.0.1:1@2 myself,master - 0 0 5 connected 5461-10922",
     "b1 10.0.0.2:1@2,host master,fail - 0 0 1 disconnected 0-5460",

@@ -16,10 +16,10 @@ function endGate(reasons: readonly string[], faults: readonly Fault[] = []) {
     snapshotsSent: 0,
     expect: [],
   });
-  return gates.find(({ name }) => name.startsWith("no node ended by itself"));
+  return gates.find(({ name }) => name.startsWith("no node exited unexpectedly"));
 }
 
-Deno.test("an end that no fault explains fails its gate", () => {
+Deno.test("a node exit that no disk fault explains fails the coverage check", () => {
   const injected = '{"level":"error","message":"fatal: Cannot sync the log: error (injected)"}';
   const full = "pontoon: Cannot write wal/new.tmp: no space left on device (quota)";
   const broken = '{"level":"error","message":"fatal: assertion failed: commit runs back"}';

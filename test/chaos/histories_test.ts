@@ -40,7 +40,7 @@ function recorded(): string[] {
   return lines;
 }
 
-Deno.test("a recorded history is read back by the checker, from NDJSON and from EDN alike", () => {
+Deno.test("the checker reads the same recorded history from NDJSON and from EDN", () => {
   const lines = recorded();
   const ndjson = parseHistory(lines.join("\n"), { format: "ndjson" });
   const edn = parseHistory(ednOf(lines), { format: "edn" });
@@ -51,7 +51,7 @@ Deno.test("a recorded history is read back by the checker, from NDJSON and from 
   assertEquals(check(edn.operations, kv()).verdict, "linearizable");
 });
 
-Deno.test("a history in EDN is one that Jepsen's tools know", () => {
+Deno.test("an EDN history uses Jepsen's event format", () => {
   const lines = ednOf(recorded()).trimEnd().split("\n");
   assertEquals(
     lines[0]!.startsWith(
@@ -69,7 +69,7 @@ Deno.test("a history in EDN is one that Jepsen's tools know", () => {
   assertEquals(lines.every((line) => line.startsWith("{") && line.endsWith("}")), true);
 });
 
-Deno.test("EventParser takes a stream in any pieces", () => {
+Deno.test("EventParser yields the same events for any chunk size", () => {
   const text =
     ': hello\n\nevent: put\nid: c1\ndata: {"a":\ndata: 1}\n\nevent: bye\r\ndata: x\r\n\r\n';
   for (const size of [1, 2, 7, 1000]) {

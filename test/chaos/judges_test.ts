@@ -64,7 +64,7 @@ const KILL: Fault = {
   detail: "",
 };
 
-Deno.test("a run without enough successes of some kind, or whose fault never bit, proves nothing", async () => {
+Deno.test("a run with too few successes or no effective fault is inconclusive", async () => {
   const calls = callsOf([["read", { f: "get", key: "a" }, ok({ status: 404 })]]);
   const coverage = {
     calls,
@@ -81,19 +81,19 @@ Deno.test("a run without enough successes of some kind, or whose fault never bit
   assertEquals(judgement.verdict?.verdict, "linearizable");
   const outcome = outcomeOf(judgement, gates, false, undefined);
   assertEquals(outcome.valid, "unknown");
-  assertStringIncludes(outcome.reason, "not shown");
+  assertStringIncludes(outcome.reason, "coverage check failed");
 });
 
-Deno.test("a run that is interrupted says so, whatever failed while everything was being ended", async () => {
+Deno.test("an interrupted run reports the interruption, not errors during shutdown", async () => {
   const calls = callsOf([["read", { f: "get", key: "a" }, ok({ status: 404 })]]);
   const judgement = await judge(runOf("register"), { calls, faults: [], elections: [] }, false);
   assertEquals(outcomeOf(judgement, [], true, "broken pipe"), {
     valid: "unknown",
-    reason: "it was interrupted",
+    reason: "the run was interrupted",
   });
 });
 
-Deno.test("a violation stands whatever else went wrong", async () => {
+Deno.test("a violation takes precedence over interruptions and errors", async () => {
   const calls = callsOf([
     ["write", { f: "put", key: "a", value: 1 }, ok({ status: 201, revision: 3 })],
     ["read", { f: "get", key: "a" }, ok({ status: 404 })],
@@ -102,7 +102,7 @@ Deno.test("a violation stands whatever else went wrong", async () => {
   assertEquals(outcomeOf(judgement, [], true, "the disk was full").valid, false);
 });
 
-Deno.test("an order by applied position that is no linearization is a violation, if the system promises it", async () => {
+Deno.test("applied indexes that contradict real time are a violation only if the system guarantees them", async () => {
   const calls = callsOf([
     ["write", { f: "put", key: "a", value: 1 }, ok({ status: 201 }, { applied: 9 })],
     ["write", { f: "put", key: "a", value: 2 }, ok({ status: 200 }, { applied: 8 })],
@@ -117,7 +117,7 @@ Deno.test("an order by applied position that is no linearization is a violation,
   );
 });
 
-Deno.test("append: an element that stands in a list twice is a violation", async () => {
+Deno.test("append: a duplicated element is a violation", async () => {
   const calls = callsOf([
     ["append", { f: "append", key: "a", value: "1 " }, ok(null)],
     ["get", { f: "get", key: "a" }, ok("1 1 ")],
@@ -128,7 +128,7 @@ Deno.test("append: an element that stands in a list twice is a violation", async
   );
 });
 
-Deno.test("bank: a reader who sees money appear is told so in words", () => {
+Deno.test("bank: a read with the wrong total is reported", () => {
   const results = [90, 120, 100, 100, 100].map((value, i) => ({
     found: true,
     value,
@@ -139,11 +139,11 @@ Deno.test("bank: a reader who sees money appear is told so in words", () => {
   ]);
   const flaws = runOf("bank").flaws!({ calls, faults: [], elections: [] });
   assertEquals(flaws.map(({ message }) => message), [
-    "the accounts of bank0 held 510 together instead of 500",
+    "the accounts of bank0 sum to 510 instead of 500",
   ]);
 });
 
-Deno.test("ttl: gone too early is a flaw; still there late is one only in quiet times", () => {
+Deno.test("ttl: early expiry is a violation, and late expiry is one if there was no recent fault", () => {
   const lease = [
     "lease",
     { f: "put", key: "t", value: 1, ttl: 1000 },
@@ -200,7 +200,7 @@ Deno.test("ttl: gone too early is a flaw; still there late is one only in quiet 
   assertEquals(flaws(there, 2500, [{ ...KILL, atMs: 2500, untilMs: 2900 }]), 0);
 });
 
-Deno.test("ttl: under faults a key is late once a write has shown that the store's time went on", () => {
+Deno.test("ttl: under faults, expiry is late once an acknowledged write shows that time has advanced", () => {
   const put = (key: string, more: object = {}) => ({ f: "put", key, value: 1, ...more });
   const flaws = (writtenMs: number, kind = "kill") =>
     runOf("ttl").flaws!({
@@ -213,14 +213,14 @@ Deno.test("ttl: under faults a key is late once a write has shown that the store
       elections: [],
     }).map(({ message }) => message);
   assertEquals(flaws(4010), [
-    "t1 had 1000 ms to live and was still there 3090 ms after its time, " +
-    "though a write sent 3000 ms after that time was acknowledged before",
+    "t1 had a TTL of 1000 ms but still existed 3090 ms after its deadline, " +
+    "although a write sent 3000 ms after the deadline had been acknowledged",
   ]);
   assertEquals(flaws(900), []);
   assertEquals(flaws(4010, "clock-jump"), []);
 });
 
-Deno.test("ttl: a read that shows the value of a client that took the key says nothing of the lease", () => {
+Deno.test("ttl: a read of a later writer's value is not checked against the original TTL", () => {
   const put = (value: number, more: object) => ({ f: "put", key: "t1", value, ...more });
   const read = (value: number): RecordedCall[] => {
     const calls = callsOf([
@@ -237,7 +237,7 @@ Deno.test("ttl: a read that shows the value of a client that took the key says n
   assertEquals(flawsOf(1).length, 1);
 });
 
-Deno.test("lock: without places in a log, writes are in order if none was sent after a newer one's answer", () => {
+Deno.test("lock: without applied indexes, guarded writes are ordered by real time", () => {
   const hold = (token: number, sentMs: number) => {
     const output = {
       lock: "lock0",
@@ -255,7 +255,7 @@ Deno.test("lock: without places in a log, writes are in order if none was sent a
   assertEquals(flawsOf(hold(9, 20), hold(5, 200)).length, 1);
 });
 
-Deno.test("scan: a page is taken apart into reads of every key that it covers", async () => {
+Deno.test("scan: a page is expanded into a read of every key in its range", async () => {
   const run = runOf("scan");
   const page = (behind: string | null, keys: readonly string[], cursor: string | null) =>
     [
@@ -293,7 +293,7 @@ Deno.test("scan: a page is taken apart into reads of every key that it covers", 
   );
 });
 
-Deno.test("scan: a page out of order or beyond its limit is wrong by itself", () => {
+Deno.test("scan: a page with misordered or foreign keys is a violation", () => {
   const input = { f: "scan", reverse: false, behind: "scan-2", cursor: null } as const;
   const output = (...keys: string[]) => ({
     keys: keys.map((key) => ({ key, value: 1, revision: 1 })),
@@ -310,7 +310,7 @@ Deno.test("scan: a page out of order or beyond its limit is wrong by itself", ()
   );
 });
 
-Deno.test("the checker in a thread of its own finds the same, and what breaks it is told", async () => {
+Deno.test("the checker finds the same counterexample in a worker, and worker errors are reported", async () => {
   const calls = callsOf([
     ["write", { f: "put", key: "a", value: 1 }, ok({ status: 201, revision: 3 })],
     ["read", { f: "get", key: "a" }, ok({ status: 404 })],
@@ -321,10 +321,10 @@ Deno.test("the checker in a thread of its own finds the same, and what breaks it
   const { counterexample } = there.verdict!;
   assertEquals(counterexample, here.verdict!.counterexample);
   const failed = await judgeInThread(runOf("register"), evidence, false, "no such", () => false);
-  assertStringIncludes(failed.problem ?? "", "the checker's thread failed");
+  assertStringIncludes(failed.problem ?? "", "the checker's worker failed");
 });
 
-Deno.test("list-append: a read that missed a finished append is a flaw, whoever saw it", async () => {
+Deno.test("list-append: a read that misses a completed append is a violation", async () => {
   const append = [["append", "{list0}l0", 1]];
   const read = [["r", "{list0}l0", null]];
   const saw = (list: number[]) => ok([["r", "{list0}l0", list]]);
@@ -365,7 +365,7 @@ const absentThenPut = (absent: string, key: string, value: number) => ({
   else: [{ kind: "get", key: absent }],
 });
 
-Deno.test("txn: transactions that missed each other's writes are a violation, told as a cycle", async () => {
+Deno.test("txn: write skew is reported as a G2-item cycle", async () => {
   const done = ok({ succeeded: true, results: [{ created: true }] });
   const calls = [
     spanning([0, 10], absentThenPut("x", "y", 1), done),
@@ -392,7 +392,7 @@ Deno.test("txn: transactions that missed each other's writes are a violation, to
   assertEquals((await judge(runOf("txn"), { ...evidence, calls: legal }, false)).flaws, []);
 });
 
-Deno.test("txn: an unanswered transaction did what was read of it, in either branch", async () => {
+Deno.test("txn: an indeterminate transaction may have executed either branch", async () => {
   const lost: Outcome = { type: "info", error: "no answer" };
   const input = { ...absentThenPut("x", "y", 1), else: [{ kind: "put", key: "y", value: 3 }] };
   for (const [value, valid] of [[1, true], [3, true], [4, false]] as const) {
@@ -405,7 +405,7 @@ Deno.test("txn: an unanswered transaction did what was read of it, in either bra
   }
 });
 
-Deno.test("txn: where the cycles decide, a model that gives up leaves the run valid", async () => {
+Deno.test("txn: a run without cycles passes even if the linearizability checker times out", async () => {
   const calls = callsOf([["get", { f: "get", key: "a", group: "g" }, ok({ status: 404 })]]);
   const judgement = await judge(runOf("txn"), { calls, faults: [], elections: [] }, false);
   const gaveUp = { ...judgement, verdict: { ...judgement.verdict!, verdict: "unknown" as const } };
@@ -414,7 +414,7 @@ Deno.test("txn: where the cycles decide, a model that gives up leaves the run va
   assertEquals(outcomeOf(alone, [], false, undefined).valid, "unknown");
 });
 
-Deno.test("counter: a lost addition and one that counts twice are flaws, one of unknown fate is neither", () => {
+Deno.test("counter: lost and double-counted increments are violations, indeterminate ones are not", () => {
   const add = (call: number, end: number, by: number, type = "ok") => ({
     kind: "add",
     call,
@@ -434,17 +434,21 @@ Deno.test("counter: a lost addition and one that counts twice are flaws, one of 
   const added = [add(1, 2, 3), add(3, 4, 2, "info"), add(5, 6, 1, "fail")];
   assertEquals(flaws(...added, read(7, 8, 3)), []);
   assertEquals(flaws(...added, read(7, 8, 5)), []);
-  assertEquals(flaws(...added, read(7, 8, 2)), ["c: additions of 3 to 5 were counted as 2"]);
-  assertEquals(flaws(...added, read(7, 8, 6)), ["c: additions of 3 to 5 were counted as 6"]);
-  assertEquals(flaws(...added, read(7, 8, 5), read(9, 10, 3)), ["c fell from 5 to 3"]);
+  assertEquals(flaws(...added, read(7, 8, 2)), [
+    "c: the value 2 is outside the possible range 3 to 5",
+  ]);
+  assertEquals(flaws(...added, read(7, 8, 6)), [
+    "c: the value 6 is outside the possible range 3 to 5",
+  ]);
+  assertEquals(flaws(...added, read(7, 8, 5), read(9, 10, 3)), ["c decreased from 5 to 3"]);
   const told = (one: object, output: number) => ({ ...one, outcome: { type: "ok", output } });
   const twins = [told(add(1, 3, 1), 2), told(add(2, 4, 1), 2)];
-  assertEquals(flaws(...twins), ["c: additions share the sum 2"]);
+  assertEquals(flaws(...twins), ["c: two additions returned the same sum 2"]);
   // Concurrent reads may be linearized in either order.
   assertEquals(flaws(...added, read(7, 10, 5), read(8, 9, 3)), []);
 });
 
-Deno.test("queue: a job that is given twice, lost or given to nobody is a flaw, a lost answer is none", () => {
+Deno.test("queue: duplicated, lost and undelivered jobs are violations, unless a take was indeterminate", () => {
   const push = (job: string) => ["push", { queue: "q", job }, ok(null)] as const;
   const take = (job: string | null) => ["take", { queue: "q" }, ok(job)] as const;
   const silent = ["take", { queue: "q" }, { type: "info", error: "no answer in time" }] as const;
@@ -455,15 +459,17 @@ Deno.test("queue: a job that is given twice, lost or given to nobody is a flaw, 
   const pushes = [push("a"), push("b"), push("c")];
   assertEquals(flaws(...pushes, take("a"), silent, take(null), look(["c"], ["a", "b"])), []);
   assertEquals(flaws(...pushes, take("a"), look(["c"], ["a", "b"])), [
-    "q: 1 jobs were taken for nobody, and 0 answers were lost",
+    "q: 1 jobs were taken but never delivered, and only 0 takes were indeterminate",
   ]);
   assertEquals(flaws(...pushes, take("a"), take("a"), look(["b"], ["a"])), [
-    "q: a was given twice",
+    "q: a was delivered twice",
     "q: c is lost",
   ]);
-  assertEquals(flaws(push("a"), take("a"), look(["a"], [])), ["q: a was given, and waits again"]);
+  assertEquals(flaws(push("a"), take("a"), look(["a"], [])), [
+    "q: a was delivered but is waiting again",
+  ]);
   assertEquals(flaws(push("a"), take("a"), look(["a"], ["a"])), [
-    "q has a job twice",
-    "q: a was given, and waits again",
+    "q contains a job twice",
+    "q: a was delivered but is waiting again",
   ]);
 });

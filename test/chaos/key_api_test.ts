@@ -9,9 +9,9 @@ import {
 } from "../../chaos/systems/key_api.ts";
 import { eventsOf } from "../../chaos/workloads/event_stream.ts";
 
-const none: Store = { transact: () => Promise.reject(new Error("not asked for")) };
+const none: Store = { transact: () => Promise.reject(new Error("unexpected call")) };
 
-Deno.test("keyApi() tells watchers where they begin, of each write, and that a place is gone", async () => {
+Deno.test("keyApi() streams a watch's start position, its writes and history-gone errors", async () => {
   const asked: unknown[] = [];
   const told: WatchEvent[] = [
     { event: "progress", revision: 4 },
@@ -40,7 +40,7 @@ Deno.test("keyApi() tells watchers where they begin, of each write, and that a p
   assertEquals(asked, [["a b", undefined], ["a b", 5]]);
 });
 
-Deno.test("keyApi() hands on times to live, and a failed condition without a revision", async () => {
+Deno.test("keyApi() passes TTLs to the store and reports a failed condition without a revision", async () => {
   const asked: Operation[] = [];
   const api = keyApi({
     transact(compares, then) {

@@ -131,7 +131,7 @@ async function until(what: string, holds: () => boolean | Promise<boolean>): Pro
   }
 }
 
-Deno.test("FrameSplitter finds frames wherever the stream is cut, and refuses what is none", () => {
+Deno.test("FrameSplitter finds frames at any chunk boundary and rejects an invalid header", () => {
   const frames = [5, 0, 70_000, 1].map((length, i) =>
     singleFrame(i === 0 ? FrameType.Hello : FrameType.Raft, new Uint8Array(length).fill(i + 1))
   );
@@ -162,7 +162,7 @@ Deno.test("FrameSplitter finds frames wherever the stream is cut, and refuses wh
   assert(refused);
 });
 
-Deno.test("a link passes bytes, ends and resets on; a blackhole tells nobody, until it is healed", async () => {
+Deno.test("a link forwards data and end of stream; a blackhole drops silently and resets on heal", async () => {
   await using bench = await startBench();
   const { links } = bench;
   using open = await bench.dial(PLAIN);
@@ -173,7 +173,7 @@ Deno.test("a link passes bytes, ends and resets on; a blackhole tells nobody, un
   using late = await bench.dial(PLAIN);
   await send(late, "lost too");
   await until(
-    "both were swallowed",
+    "both writes were dropped",
     async () => (await links.counters([PLAIN])).swallowedBytes === 12,
   );
   assertEquals((await links.counters([PLAIN])).refusedConnections, 1);
@@ -189,18 +189,18 @@ Deno.test("a link passes bytes, ends and resets on; a blackhole tells nobody, un
   assertEquals(new TextDecoder().decode(bench.plain.bytes(0)), "hello");
 });
 
-Deno.test("a blackhole backward lets requests through and loses their answers", async () => {
+Deno.test("a backward blackhole delivers requests and drops responses", async () => {
   await using bench = await startBench();
   await bench.links.set([PLAIN], { kind: "blackhole", direction: "backward" });
   using connection = await bench.dial(PLAIN);
   await send(connection, "write");
   await until("the request arrived", () => bench.plain.bytes(0).length === 5);
-  await until("the answer did not", async () => {
+  await until("the response was dropped", async () => {
     return (await bench.links.counters([PLAIN])).swallowedBytes === 5;
   });
 });
 
-Deno.test("a held link flushes everything late and in order, ends included", async () => {
+Deno.test("a held link delivers all data and the end of stream in order when healed", async () => {
   await using bench = await startBench();
   const { links } = bench;
   using connection = await bench.dial(PLAIN);
@@ -209,13 +209,13 @@ Deno.test("a held link flushes everything late and in order, ends included", asy
   await links.set([PLAIN], { kind: "hold" });
   for (const text of ["b", "c", "d"]) await send(connection, text);
   await connection.closeWrite();
-  await until("all is held", async () => (await links.counters([PLAIN])).heldBytes === 3);
+  await until("all bytes are held", async () => (await links.counters([PLAIN])).heldBytes === 3);
   assertEquals(bench.plain.bytes(0).length, 1);
   await links.heal();
   assertEquals(await receive(connection, 4), "bcd");
 });
 
-Deno.test("a slow link is late by at least its delay, and by its bandwidth", async () => {
+Deno.test("a slow link adds at least its delay in each direction", async () => {
   await using bench = await startBench();
   using connection = await bench.dial(PLAIN);
   await bench.links.set([PLAIN], {
@@ -233,7 +233,7 @@ Deno.test("a slow link is late by at least its delay, and by its bandwidth", asy
 });
 
 for (const effect of [{ kind: "reset" }, { kind: "flaky", meanMs: 20 }] as LinkEffect[]) {
-  Deno.test(`a link that is ${effect.kind} resets connections`, async () => {
+  Deno.test(`the ${effect.kind} effect resets connections`, async () => {
     await using bench = await startBench();
     using connection = await bench.dial(PLAIN);
     await send(connection, "hello");
@@ -248,7 +248,7 @@ for (const effect of [{ kind: "reset" }, { kind: "flaky", meanMs: 20 }] as LinkE
   });
 }
 
-Deno.test("only Raft frames are repeated, whole, at once or on a later connection, never out of order", async () => {
+Deno.test("only complete Raft frames are duplicated or replayed, and original order is preserved", async () => {
   await using bench = await startBench();
   const { links, framed } = bench;
   await links.set([FRAMED], { kind: "repeat", twice: 0.5, late: 0.5, renewMs: 50 });
@@ -258,7 +258,7 @@ Deno.test("only Raft frames are repeated, whole, at once or on a later connectio
     return singleFrame(type, payload);
   };
   let number = 0;
-  await until("frames were repeated and came late", async () => {
+  await until("frames were duplicated and replayed", async () => {
     using connection = await bench.dial(FRAMED);
     try {
       await connection.write(frame(FrameType.Hello, number++));
@@ -290,7 +290,7 @@ Deno.test("only Raft frames are repeated, whole, at once or on a later connectio
   });
 });
 
-Deno.test("the proxy ends when its standard input does", async () => {
+Deno.test("the proxy exits when its stdin closes", async () => {
   const script = decodeURIComponent(
     new URL("../../chaos/links/proxy.ts", import.meta.url).pathname,
   );

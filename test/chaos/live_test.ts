@@ -45,20 +45,20 @@ function viewOf(elapsedMs: number): RunView {
   };
 }
 
-Deno.test("a line without a terminal says operations, failures, faults and leader", () => {
+Deno.test("the plain progress line shows operation counts, rate, leader and active faults", () => {
   assertEquals(
     plainLine(viewOf(5000)),
-    "5.0s running; 1,234 ok, 5 refused, 6 unknown; 100/s; leader n3 (term 4); broken: kill n2",
+    "5.0s running; 1,234 ok, 5 failed, 6 unknown; 100/s; leader n3 (term 4); active faults: kill n2",
   );
 });
 
-Deno.test("recentRate() looks at the last two seconds only", () => {
+Deno.test("recentRate() counts only the last two seconds", () => {
   assertEquals(recentRate(viewOf(0)), 0);
   assertEquals(Math.round(recentRate(viewOf(1000))), 100);
   assertEquals(Math.round(recentRate({ ...viewOf(5000), elapsedMs: 6000 })), 50);
 });
 
-Deno.test("a terminal's lines are taken back before the next ones, and none is too wide", () => {
+Deno.test("terminal lines fit the width and are erased at the end", () => {
   let text = "";
   const view = new LiveView({ isTerminal: true, columns: 40, write: (more) => text += more });
   view.show(viewOf(3000), "[2/5, 40 s left] ");
@@ -71,7 +71,7 @@ Deno.test("a terminal's lines are taken back before the next ones, and none is t
   assertEquals(text, `\x1b[${lines.length}A\x1b[Jheld\n`);
 });
 
-Deno.test("a run without a terminal is named once, and its end stands on a line", () => {
+Deno.test("without a terminal, the run's name and its verdict are each printed once", () => {
   let text = "";
   const view = new LiveView({
     isTerminal: false,
@@ -81,5 +81,5 @@ Deno.test("a run without a terminal is named once, and its end stands on a line"
   view.show(viewOf(3000), "[2/5, 40 s left] ");
   view.end("held");
   assertEquals(text, "[2/5, 40 s left] pontoon-register-kill-1\nheld\n");
-  assertStringIncludes(terminalLines(viewOf(3000), "").join("\n"), "broken: kill n2");
+  assertStringIncludes(terminalLines(viewOf(3000), "").join("\n"), "active faults: kill n2");
 });

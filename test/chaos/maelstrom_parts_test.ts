@@ -18,14 +18,14 @@ import { commandOf } from "../../chaos/options.ts";
 import { seededRandom } from "../../chaos/random.ts";
 import { CLIENT } from "../../chaos/systems/places.ts";
 
-Deno.test("parseJson() keeps integers of any length", () => {
+Deno.test("parseJson() preserves integers of any length", () => {
   const text = '{"a":[12345678901234567890,-9223372036854775807,1.5],"b":"1234567890123456789"}';
   assertEquals(JSON.stringify(parseJson(text)), text);
   assert(textOf(parseJson("12345678901234567890")) !== textOf(parseJson("12345678901234567891")));
   assertEquals(textOf({ b: 1, a: { d: 2, c: 3 } }), '{"a":{"c":3,"d":2},"b":1}');
 });
 
-Deno.test("neighboursOf() knows grids, lines, trees and everybody", () => {
+Deno.test("neighboursOf() builds grid, line, total and tree topologies", () => {
   const names = ["a", "b", "c", "d", "e"];
   // a b c
   // d e
@@ -49,11 +49,11 @@ Deno.test("neighboursOf() knows grids, lines, trees and everybody", () => {
   assertEquals(neighboursOf("tree3", ["a"]), { a: [] });
 });
 
-Deno.test("possibleSums() has each sum that open adds can make", () => {
+Deno.test("possibleSums() returns every sum that indeterminate adds allow", () => {
   assertEquals([...possibleSums(10, [1, -3])].sort((a, b) => a - b), [7, 8, 10, 11]);
 });
 
-Deno.test("codes are definite as the protocol says", () => {
+Deno.test("isDefinite() matches the protocol's definite error codes", () => {
   const codes = Array.from({ length: 31 }, (_, code) => code);
   assertEquals(codes.filter(isDefinite), [1, 10, 11, 12, 14, 20, 21, 22, 30]);
   assert(!isDefinite(1000));
@@ -74,7 +74,7 @@ function clientOf(service: Service, client: string) {
   };
 }
 
-Deno.test("lin-kv, and what the others have in common with it", () => {
+Deno.test("lin-kv and seq-kv behave like a register for a single client", () => {
   for (const service of [linearizableStore(), sequentialStore(seededRandom(1))]) {
     const { read, write, cas } = clientOf(service, "n1");
     assertEquals(read("x"), "error 20");
@@ -86,7 +86,7 @@ Deno.test("lin-kv, and what the others have in common with it", () => {
   }
 });
 
-Deno.test("seq-kv shows old states to others, never an older one than before", () => {
+Deno.test("seq-kv returns stale but monotonic reads to other clients", () => {
   const service = sequentialStore(seededRandom(7));
   const [one, two] = [clientOf(service, "n1"), clientOf(service, "n2")];
   let last = 0;
@@ -105,7 +105,7 @@ Deno.test("seq-kv shows old states to others, never an older one than before", (
   assertEquals(two.read("x"), 200);
 });
 
-Deno.test("lww-kv forgets writes that it had shown", () => {
+Deno.test("lww-kv loses acknowledged writes", () => {
   const service = lastWriteWinsStore(seededRandom(7));
   const client = clientOf(service, "n1");
   let wrong = 0;
@@ -116,7 +116,7 @@ Deno.test("lww-kv forgets writes that it had shown", () => {
   assert(wrong > 20 && wrong < 180, `${wrong} of 200 reads missed the write before`);
 });
 
-Deno.test("lin-tso counts up", () => {
+Deno.test("lin-tso returns increasing timestamps", () => {
   const service = timestampOracle();
   assertEquals([0, 1, 2].map(() => service("n1", { type: "ts" }).ts), [0, 1, 2]);
 });
@@ -125,7 +125,7 @@ function letter(src: string, dest: string, type = "x"): Letter {
   return { src, dest, type, text: JSON.stringify({ src, dest, body: { type } }) };
 }
 
-Deno.test("a partition loses messages one way, and a client's link is not part of it", async () => {
+Deno.test("network faults affect only the chosen links and directions", async () => {
   const random = seededRandom(1);
   const network = new Network(["n1", "n2"], { latencyMs: 0, latencyShape: "constant", random });
   const got: string[] = [];
@@ -162,7 +162,7 @@ function planned(line: string): Command & { kind: "runs" } {
   return parseCommand(line.split(" "), () => 5) as Command & { kind: "runs" };
 }
 
-Deno.test("Maelstrom's own flags mean what they mean there", () => {
+Deno.test("Maelstrom's flags have their original meaning, and invalid values are rejected", () => {
   const { runs } = planned(
     "-w broadcast --bin ./node --node-count 25 --time-limit 20 --rate 100 --latency 100 " +
       "--topology tree4 --nemesis partition --availability total --concurrency 2n " +
@@ -181,12 +181,12 @@ Deno.test("Maelstrom's own flags mean what they mean there", () => {
   assertEquals(planned("--bin x --nodes n1,n2,n3").runs[0]!.nodes, 3);
   for (
     const [flags, words] of [
-      ["--bin x -w register", "--workload takes echo"],
-      ["--latency 5", "--latency is for systems of the form maelstrom:"],
-      ["--bin x --latency fast", "--latency takes a whole number"],
-      ["--bin x --topology star", "--topology takes grid"],
-      ["--bin x --availability 2", "--availability takes total"],
-      ["--bin x --consistency-models best", "--consistency-models takes names"],
+      ["--bin x -w register", "--workload must be one of echo"],
+      ["--latency 5", "--latency requires a system of the form maelstrom:"],
+      ["--bin x --latency fast", "--latency must be an integer"],
+      ["--bin x --topology star", "--topology must be one of grid"],
+      ["--bin x --availability 2", "--availability must be total"],
+      ["--bin x --consistency-models best", "--consistency-models must list models"],
     ] as const
   ) {
     const error = assertThrows(() => planned(flags), UsageError);

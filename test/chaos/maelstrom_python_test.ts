@@ -3,8 +3,8 @@
 import { testNodes } from "./maelstrom_run.ts";
 
 testNodes("python3", "node.py", [
-  ["echo", "", "every answer is what was sent"],
-  ["echo", "shortens", "and sent back"],
+  ["echo", "", "every response echoes its request"],
+  ["echo", "shortens", "but returned"],
   ["unique-ids", "", "each unique"],
   ["g-set", "", "elements are on every node", { nemeses: ["repeat"] }],
   ["g-counter", "", "every node counts "],
@@ -15,6 +15,6 @@ testNodes("python3", "node.py", [
   ["txn-list-append", "overwrites", "not strict-serializable, "],
   ["txn-rw-register", "", "transactions are strict-serializable"],
   ["txn-rw-register", "overwrites", "not strict-serializable, "],
-  ["kafka", "", "none lost, doubled or out of order"],
+  ["kafka", "", "none lost, duplicated or out of order"],
   ["kafka", "everybody-keeps", "is lost: "],
 ]);

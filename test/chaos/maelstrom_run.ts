@@ -40,7 +40,7 @@ export function testNodes(
   const ignore = lacks(program);
   for (const [workload, mistake, expected, options] of cases) {
     Deno.test({
-      name: `${workload} in ${program}${mistake === "" ? " holds" : `: "${mistake}" is found`}` +
+      name: `${workload} in ${program}${mistake === "" ? " passes" : `: "${mistake}" is found`}` +
         (options?.nemeses === undefined ? "" : `, with ${options.nemeses.join("+")}`),
       ignore,
       async fn() {

@@ -8,11 +8,11 @@ import { BenchTool, processesWith } from "./bench_tool.ts";
 import { NODES, runNodes, testNodes } from "./maelstrom_run.ts";
 
 testNodes("node", "node.cjs", [
-  ["echo", "", "every answer is what was sent"],
+  ["echo", "", "every response echoes its request"],
   ["unique-ids", "", "each unique"],
-  ["unique-ids", "counts-alone", "both made it"],
+  ["unique-ids", "counts-alone", "both generated it"],
   ["broadcast", "", "are on every node", { nemeses: ["partition"], timeLimitMs: 4000 }],
-  ["broadcast", "sent-is-received", "is missing in the last read of", {
+  ["broadcast", "sent-is-received", "is missing from the final read of", {
     nemeses: ["partition"],
     timeLimitMs: 4000,
   }],
@@ -26,7 +26,7 @@ testNodes("node", "node.cjs", [
   }],
 ]);
 
-Deno.test("what is no message, no answer to a request, or no living node is told as that", async () => {
+Deno.test("non-message output, invalid responses and node exits make a run inconclusive", async () => {
   const init =
     'read line; echo \'{"src":"n1","dest":"c0","body":{"type":"init_ok","in_reply_to":1}}\'';
   for (
@@ -34,7 +34,7 @@ Deno.test("what is no message, no answer to a request, or no living node is told
       ["echo starting; sleep 60", "n1, standard output: expected only messages"],
       [
         `${init}; read line; echo out of disk >&2; exit 3`,
-        "n1 ended by itself with exit code 3: out",
+        "n1 exited unexpectedly with exit code 3: out",
       ],
       [
         `${init}; read line; echo '{"src":"n1","dest":"c1","body":{"type":"ok","in_reply_to":1}}'; cat`,
@@ -50,7 +50,7 @@ Deno.test("what is no message, no answer to a request, or no living node is told
 });
 
 Deno.test({
-  name: "an interrupted run condemns no node for what was still to come",
+  name: "an interrupted run does not report undelivered messages as lost",
   ignore: lacks("node"),
   async fn() {
     for (const workload of ["broadcast", "echo"]) {
@@ -63,7 +63,7 @@ Deno.test({
         Deno.kill(tool.runner(), "SIGINT");
         const { code, output } = await tool.ended();
         assertEquals(code, 2);
-        assertStringIncludes(output, "it was interrupted");
+        assertStringIncludes(output, "the run was interrupted");
         assertEquals(processesWith(tool.dir), []);
       } finally {
         await tool.dispose();
@@ -73,7 +73,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "the manual's first node holds",
+  name: "the first example node in the README passes",
   ignore: lacks("python3"),
   async fn() {
     const manual = new URL("../../chaos/maelstrom/README.md", import.meta.url);
@@ -82,7 +82,7 @@ Deno.test({
     Deno.writeTextFileSync(path, source!);
     try {
       const { valid, reason } = await runNodes(`python3 ${path}`, "echo");
-      assertEquals([valid, reason], [true, "every answer is what was sent"]);
+      assertEquals([valid, reason], [true, "every response echoes its request"]);
     } finally {
       Deno.removeSync(path);
     }
@@ -90,7 +90,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "a run that is less available than was asked for has failed",
+  name: "a run below the requested availability is a violation",
   ignore: lacks("python3"),
   async fn() {
     const command = `python3 '${NODES}/node.py' txn-list-append`;
@@ -99,7 +99,7 @@ Deno.test({
       availability: 1,
     });
     assertEquals(valid, false);
-    assertStringIncludes(reason, "of the requests succeeded, not 100.0 %");
+    assertStringIncludes(reason, "of the requests succeeded, expected at least 100.0 %");
     assertStringIncludes(reason, "transaction conflict");
   },
 });

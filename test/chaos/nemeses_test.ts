@@ -62,10 +62,10 @@ async function strikeEach(system: System): Promise<void> {
     const nemesis = NEMESES.find((one) => one.name === name);
     assert(nemesis !== undefined, name);
     const strike = await nemesis.strike({ system, random, stopped: () => false });
-    assert(strike !== undefined, `${name} found nothing to break, seed ${SEED}`);
+    assert(strike !== undefined, `${name} could not inject a fault, seed ${SEED}`);
     try {
       await rest(FAULT_MS, () => false);
-      const what = `${name} bites (${strike.detail}), seed ${SEED}`;
+      const what = `${name} takes effect (${strike.detail}), seed ${SEED}`;
       await until(what, BITE_TIMEOUT_MS, async () => (await strike.verify()).bit);
     } finally {
       await strike.heal();
@@ -84,7 +84,7 @@ async function readAll(system: System, keys: readonly string[]): Promise<void> {
   }));
 }
 
-Deno.test("each nemesis bites and heals, and nothing acknowledged is lost", async () => {
+Deno.test("each nemesis takes effect and heals, and no acknowledged write is lost", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
   const system = await createSystem({
     name: "pontoon",

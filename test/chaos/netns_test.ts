@@ -40,14 +40,14 @@ async function strike(system: System, name: string): Promise<void> {
   const made = await nemesis.strike({ system, random: seededRandom(1), stopped: () => false });
   assert(made !== undefined);
   try {
-    await until(`${name} bites`, BITE_TIMEOUT_MS, async () => (await made.verify()).bit);
+    await until(`${name} takes effect`, BITE_TIMEOUT_MS, async () => (await made.verify()).bit);
   } finally {
     await made.heal();
   }
 }
 
 Deno.test({
-  name: "namespaces lose packets by rules, and are removed at the end",
+  name: "namespaces drop packets as configured and are removed on stop",
   ignore: LACKS,
   async fn() {
     const dir = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
@@ -76,7 +76,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "what a bench that was killed has left of its network goes with the next one",
+  name: "removeLeftovers() removes the network of a killed runner but not of a live one",
   ignore: LACKS,
   async fn() {
     const module = new URL("../../chaos/links/netns.ts", import.meta.url);
@@ -94,7 +94,10 @@ Deno.test({
     await reader.read();
     assert(namesOfProcess(bench.pid, await named()).length >= 2);
     await removeLeftovers();
-    assert(namesOfProcess(bench.pid, await named()).length >= 2, "it is alive");
+    assert(
+      namesOfProcess(bench.pid, await named()).length >= 2,
+      "the network of a live runner was removed",
+    );
     bench.kill("SIGKILL");
     await bench.status;
     await reader.cancel();

@@ -18,12 +18,12 @@ function fault(kind: string, ...targets: string[]): Fault {
   return { kind, targets, atMs: 0, untilMs: 1, bit: true, detail: "" };
 }
 
-Deno.test("unexplainedDamage() is what a node lost that no damage was done to", () => {
+Deno.test("unexplainedDamage() reports corruption only on nodes that no damage nemesis targeted", () => {
   const logs = new Map([["n2", STARTED], ["n1", `${STARTED}\n${DAMAGED}\n`]]);
   assertEquals(unexplainedDamage(new Map([["n2", STARTED]]), []), []);
   assertEquals(unexplainedDamage(logs, [fault("power-cut", "n1")]), [{
     message:
-      "n1 has lost what it had acknowledged, and nobody had damaged its files: segments are missing",
+      "n1 lost acknowledged data although no fault corrupted its files: segments are missing",
     calls: [],
   }]);
   assertEquals(unexplainedDamage(logs, [fault("damage", "n2")]).length, 1);
@@ -31,22 +31,22 @@ Deno.test("unexplainedDamage() is what a node lost that no damage was done to", 
   assertEquals(unexplainedDamage(logs, [fault("damage-flip", "n1")]), []);
 });
 
-Deno.test("unexplainedDamage() reads a line that was cut off by the end of its node", () => {
+Deno.test("unexplainedDamage() handles a truncated log line", () => {
   const [flaw] = unexplainedDamage(new Map([["n1", DAMAGED.slice(0, -20)]]), []);
-  assertEquals(flaw?.message.endsWith("the line breaks off"), true);
+  assertEquals(flaw?.message.endsWith("the log line is truncated"), true);
 });
 
-Deno.test("damagesFiles() holds for the nemeses that damage, and for all of them together", () => {
+Deno.test('damagesFiles() is true for the damage nemeses and for "all"', () => {
   const names = ["all", "damage", "damage-flip", "power-cut", "kill"];
   assertEquals(names.filter(damagesFiles), ["all", "damage", "damage-flip"]);
 });
 
-Deno.test("snapshotsSent() counts over all nodes", () => {
+Deno.test("snapshotsSent() sums over all nodes", () => {
   const sent = '{"level":"info","message":"snapshot sent","to":"n2"}';
   assertEquals(snapshotsSent(new Map([["n1", `${sent}\n${sent}\n`], ["n2", sent]])), 3);
 });
 
-Deno.test("brokenInvariants() is told once for each node, with how often", () => {
+Deno.test("brokenInvariants() reports each node once, with the number of occurrences", () => {
   const fatal =
     '{"level":"error","message":"fatal: peer link failed","error":"InvariantError: cannot commit 349: the log ends at 271\\n    at assert"}';
   assertEquals(brokenInvariants(new Map([["n1", STARTED]])), []);
@@ -55,8 +55,8 @@ Deno.test("brokenInvariants() is told once for each node, with how often", () =>
       ({ message }) => message,
     ),
     [
-      "n1 found an invariant broken: cannot commit 349: the log ends at 271 (the first of 2 times)",
-      "n2 found an invariant broken: cannot commit 349: the log ends at 271",
+      "n1 violated an invariant: cannot commit 349: the log ends at 271 (first of 2 occurrences)",
+      "n2 violated an invariant: cannot commit 349: the log ends at 271",
     ],
   );
 });

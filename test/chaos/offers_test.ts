@@ -26,7 +26,7 @@ function store(hasConditions: boolean) {
   };
 }
 
-Deno.test("a program's answers tell what it offers, and that which workloads fit", async () => {
+Deno.test("probing detects a program's features, which determine its workloads", async () => {
   for (
     const [hasConditions, offers, workloads] of [
       [false, ["kv"], ["register"]],

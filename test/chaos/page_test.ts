@@ -121,7 +121,7 @@ function withPage(html: string, body: (page: Page) => Promise<void>): Promise<vo
   return withWindow({ viewport: { width: 1200, height: 900 } }, async (page) => {
     const problems: string[] = [];
     page.on("pageerror", (error) => problems.push(error.message));
-    page.on("request", (request) => problems.push(`asks for ${request.url()}`));
+    page.on("request", (request) => problems.push(`requested ${request.url()}`));
     await page.setContent(html);
     await body(page);
     assertEquals(problems, []);
@@ -143,7 +143,7 @@ function painted(page: Page, id: string): Promise<number> {
 }
 
 Deno.test({
-  name: "a report shows verdict, charts, proof, faults and gates",
+  name: "a report shows the verdict, charts, linearization, faults and coverage checks",
   ...browserTest,
   async fn() {
     const record = await recordOf(false);
@@ -156,7 +156,9 @@ Deno.test({
       }
       // Use `innerText`, because `textContent` would include the scripts.
       const text = await page.locator("body").innerText();
-      for (const words of ["n2, <b>", "1 process is gone", "the nemesis kill bit", "--seed 1"]) {
+      for (
+        const words of ["n2, <b>", "1 process is gone", "the nemesis kill took effect", "--seed 1"]
+      ) {
         assertStringIncludes(text, words);
       }
       await page.locator("#proof").scrollIntoViewIfNeeded();
@@ -168,7 +170,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "a report is zoomed by dragging, tells what is under the pointer, and hides a kind",
+  name: "a report zooms on drag, shows tooltips and filters by operation kind",
   ...browserTest,
   async fn() {
     await withPage(reportFiles(await recordOf(false))["index.html"]!, async (page) => {
@@ -196,7 +198,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "a report of a violation says what is wrong and marks it in the charts",
+  name: "a report of a violation explains it and marks it in the charts",
   ...browserTest,
   async fn() {
     const record = await recordOf(true);
@@ -209,7 +211,7 @@ Deno.test({
       // The minimal counterexample omits the write that was overwritten long before.
       const rows = await page.locator("#account tbody tr").allInnerTexts();
       assertEquals(rows.length, 2);
-      assertStringIncludes(rows.at(-1)!, "impossible: by then it was");
+      assertStringIncludes(rows.at(-1)!, "impossible: the state was");
       await page.emulateMedia({ colorScheme: "dark", media: "print" });
       assert(await page.isVisible("#latency"));
       assert((await page.pdf()).length > 1000);
@@ -217,27 +219,27 @@ Deno.test({
   },
 });
 
-Deno.test("a counterexample is told as nodes, times and answers", async () => {
+Deno.test("a counterexample is described by nodes, times and responses", async () => {
   const { judgement, calls } = await recordOf(true);
   const restart = { ...FAULT, targets: ["n2"], atMs: 7015, untilMs: 7024 };
   const { sentence, rows } = accountOf(judgement, calls, [FAULT])!;
-  assertEquals(sentence, "n1 had acknowledged 67 23 ms before; n2 answered 1.");
+  assertEquals(sentence, "n1 had acknowledged 67 23 ms earlier; n2 returned 1.");
   assertEquals(rows.map(({ node, impossible }) => [node, impossible]), [["n1", false], [
     "n2",
     true,
   ]]);
   const restarted = accountOf(judgement, calls, [restart])!.sentence!;
-  assertStringIncludes(restarted, "the restarted n2 answered 1");
+  assertStringIncludes(restarted, "the restarted n2 returned 1");
 });
 
-Deno.test("a report of a system that does not say who leads counts no leader changes", async () => {
+Deno.test("a report omits leader changes if the system reports no leader", async () => {
   const record = { ...await recordOf(false), elections: [], spans: [] };
   const labels = reportData(record, resultsOf(record)).figures.map(({ label }) => label);
   assert(!labels.includes("leader changes") && labels.includes("throughput"));
 });
 
 Deno.test({
-  name: "an overview is filtered by verdict and by words",
+  name: "an overview can be filtered by verdict and by search text",
   ...browserTest,
   async fn() {
     const runs = ["kill", "pause"].map((nemesis) => ({ ...OPTIONS, nemeses: [nemesis] }));

@@ -35,7 +35,7 @@ function sizesOfCircles(names: readonly string[], cut: Cut): number[] {
   return names.map((name) => circle(names, cut, name).length).sort();
 }
 
-Deno.test("halves are a minority and a majority, each whole", () => {
+Deno.test("halves splits the nodes into a connected minority and a connected majority", () => {
   forEachShape("halves", [3, 5, 7], (names, cut) => {
     const minority = Math.floor(names.length / 2);
     assertEquals(sizesOfCircles(names, cut), [
@@ -45,7 +45,7 @@ Deno.test("halves are a minority and a majority, each whole", () => {
   });
 });
 
-Deno.test("random leaves somebody on each side", () => {
+Deno.test("random leaves at least one node on each side", () => {
   forEachShape("random", [2, 3, 5], (names, cut) => {
     for (const name of names) {
       const { length } = circle(names, cut, name);
@@ -54,7 +54,7 @@ Deno.test("random leaves somebody on each side", () => {
   });
 });
 
-Deno.test("one, leader and shattered isolate", () => {
+Deno.test("one and leader isolate one node, and shattered isolates all", () => {
   forEachShape("one", [3, 5], (names, cut) => {
     assertEquals(sizesOfCircles(names, cut)[0], 1);
     assertEquals(sizesOfCircles(names, cut).filter((size) => size === 1).length, 1);
@@ -68,7 +68,7 @@ Deno.test("one, leader and shattered isolate", () => {
   });
 });
 
-Deno.test("on a ring everyone has a majority, and no two of five the same", () => {
+Deno.test("ring gives every node a different majority", () => {
   forEachShape("ring", [4, 5, 7], (names, cut) => {
     const circles = names.map((name) => circle(names, cut, name));
     assert(circles.every((one) => one.length > names.length / 2), `seed ${SEED}`);
@@ -77,7 +77,7 @@ Deno.test("on a ring everyone has a majority, and no two of five the same", () =
   });
 });
 
-Deno.test("a bridge has one node that hears all, and two sides that don't hear each other", () => {
+Deno.test("bridge leaves exactly one node connected to both sides", () => {
   forEachShape("bridge", [3, 5, 7], (names, cut) => {
     const whole = names.filter((name) => circle(names, cut, name).length === names.length);
     assertEquals(whole.length, 1);
@@ -85,7 +85,7 @@ Deno.test("a bridge has one node that hears all, and two sides that don't hear e
   });
 });
 
-Deno.test("one-way cuts one node's words or its ears, not both", () => {
+Deno.test("one-way cuts either the outgoing or the incoming links of one node", () => {
   forEachShape("one-way", [3, 5], (names, cut) => {
     assertEquals(cut.links.length, names.length - 1);
     const froms = new Set(cut.links.map(({ from }) => from));

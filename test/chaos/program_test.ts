@@ -36,7 +36,7 @@ Deno.test("commandWords() splits as a shell does", () => {
   assertEquals([env, rest], [{ A: "1", B: "x y" }, ["./store", "C=3"]]);
 });
 
-Deno.test("commandWords() refuses what needs a shell, and says so", () => {
+Deno.test("commandWords() rejects invalid input and syntax that needs a shell", () => {
   for (
     const [text, reason] of [
       ["a 'b", "not closed"],
@@ -44,7 +44,7 @@ Deno.test("commandWords() refuses what needs a shell, and says so", () => {
       ["cd x && ./store", "& needs a shell"],
       ["./store > log", "> needs a shell"],
       ["./store $(date)", "( needs a shell"],
-      ["./store $NONE", "no NONE"],
+      ["./store $NONE", "NONE is not set"],
       ["  ", "names no program"],
       ["A=1", "names no program"],
     ] as const
@@ -54,7 +54,7 @@ Deno.test("commandWords() refuses what needs a shell, and says so", () => {
   }
 });
 
-Deno.test("a log keeps the beginning and the end of what is too much", () => {
+Deno.test("BoundedLog keeps the head and the tail of oversized output", () => {
   const path = Deno.makeTempFileSync();
   const log = new BoundedLog(path);
   const chunk = new Uint8Array(60_000).fill(120);
@@ -68,11 +68,11 @@ Deno.test("a log keeps the beginning and the end of what is too much", () => {
   const text = Deno.readTextFileSync(path);
   Deno.removeSync(path);
   assert(text.length < HEAD_BYTES_MAX + TAIL_BYTES_MAX + 100);
-  assertStringIncludes(text, "bytes left out");
+  assertStringIncludes(text, "bytes omitted");
   assert(text.endsWith("\nthe last words\n\n"));
 });
 
-Deno.test("leaderIn() reads names, numbers, addresses and plain answers", () => {
+Deno.test("leaderIn() parses names, IDs, addresses and booleans", () => {
   const layout = loopbackLayout(["n1", "n2"], "x", { peersByHttp: true, proxied: true });
   const [n1, n2] = layout.places;
   const link = layout.dialAddress("n1", "n2");
@@ -121,7 +121,7 @@ class H(http.server.BaseHTTPRequestHandler):
 http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), H).serve_forever()`;
 
 Deno.test({
-  name: "a program that forks is killed and paused with all that it started, a daemon too",
+  name: "kill and pause reach all descendants of a program, including daemons",
   ...needsPython,
   async fn() {
     const dir = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
@@ -138,7 +138,7 @@ Deno.test({
         const ask = (timeoutMs = 10_000) =>
           fetch(`http://${node!.http}/`, { signal: AbortSignal.timeout(timeoutMs) })
             .then(async (response) => (await response.text(), true), () => false);
-        await until("it answers", 20_000, () => ask());
+        await until("the server responds", 20_000, () => ask());
         // These requests print far more than a pipe buffer holds.
         for (let i = 0; i < 4; i++) assert(await ask());
         assert(node!.running);
@@ -161,7 +161,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "a bench that is killed leaves no program behind, a daemon and a stopped one neither",
+  name: "a killed runner leaves no process, not even a paused daemon",
   ...needsPython,
   async fn() {
     const manual = manualStore();
@@ -173,9 +173,9 @@ Deno.test({
       ...["--nemesis", "pause-all", "--time-limit", "60s", "--nodes", "1"],
     ]);
     try {
-      await tool.prints("broken: pause");
+      await tool.prints("active faults: pause");
       Deno.kill(tool.runner(), "SIGKILL");
-      await until("nothing is left", 20_000, () => processesWith(tool.dir).length === 0);
+      await until("all processes have exited", 20_000, () => processesWith(tool.dir).length === 0);
     } finally {
       await tool.dispose();
       Deno.removeSync(manual);
@@ -183,15 +183,15 @@ Deno.test({
   },
 });
 
-Deno.test("a program that ends at each start is told with its last words", async () => {
+Deno.test("a program that exits on every start is reported with its last output", async () => {
   await withSystem("sh -c 'echo no room for {port} >&2; exit 3'", 1, async (system) => {
     const text = await system.start().then(() => "", String);
-    assertStringIncludes(text, "n1 ends at each start: no room for ");
+    assertStringIncludes(text, "n1 exits on every start: no room for ");
     assertStringIncludes(text, "(exit code 3)");
   });
 });
 
-Deno.test("a program that is not there is told with where it was looked for", async () => {
+Deno.test("a missing or non-executable program is reported with the reason", async () => {
   for (
     const [command, reason] of [
       ["./no-such-store {port}", "Cannot find the program ./no-such-store in "],
@@ -222,7 +222,7 @@ function manualStore(change: (source: string) => string = (source) => source): s
 }
 
 Deno.test({
-  name: "the manual's store holds through kills",
+  name: "the README's example store passes under kills",
   ...needsPython,
   async fn() {
     const path = manualStore();
@@ -237,14 +237,18 @@ Deno.test({
 });
 
 Deno.test({
-  name: "an answer outside the contract is a fault of the adapter, not of the store",
+  name: "a non-conforming response is reported as an adapter error, not as a violation",
   ...needsPython,
   async fn() {
     for (
       const [from, to, reason] of [
-        ['{"value": values', '{"val": values', '"value": 1, as PUT had 1; got 200 {"val": 1}'],
+        ['{"value": values', '{"val": values', '"value": 1, after a PUT of 1; got 200 {"val": 1}'],
         ['{"value": values.get(self.path)}', "values.get(self.path)", "got 200 1"],
-        ["200 if found else 404", "200", 'expected 404, as the key was never written; got 200 {"'],
+        [
+          "200 if found else 404",
+          "200",
+          'expected 404, because the key was never written; got 200 {"',
+        ],
         ["do_PUT", "do_POST", "expected 200 or 201; got 501"],
       ] as const
     ) {
@@ -253,7 +257,7 @@ Deno.test({
       try {
         const record = await judged({ system, nodes: 1, timeLimitMs: 500 });
         assertEquals(record.valid, "unknown");
-        assertStringIncludes(record.reason, "the adapter does not keep to the contract");
+        assertStringIncludes(record.reason, "the adapter does not conform to the API");
         assertStringIncludes(record.reason, reason);
         assertEquals(record.calls.length, 0);
       } finally {
@@ -264,7 +268,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "a path that does not tell who leads is named before the run counts",
+  name: "an invalid leader endpoint is reported before the workload starts",
   ...needsPython,
   async fn() {
     const path = manualStore();
@@ -272,7 +276,10 @@ Deno.test({
     try {
       const record = await judged({ system, nodes: 1, leader: "/leader" });
       assertEquals([record.valid, record.calls.length], ["unknown", 0]);
-      assertStringIncludes(record.reason, "n1, GET /leader: expected to hear who leads; got 404");
+      assertStringIncludes(
+        record.reason,
+        "n1, GET /leader: expected a response that names the leader; got 404",
+      );
     } finally {
       Deno.removeSync(path);
     }
@@ -280,7 +287,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "a store that never says whether a key is new is judged by the rest",
+  name: "a store that does not distinguish creates from updates can still pass",
   ...needsPython,
   async fn() {
     for (const status of ["200", "201", "204"]) {
@@ -300,7 +307,7 @@ Deno.test({
 
 for (const [flag, expected] of [["--read-copies", false], ["", true]] as const) {
   Deno.test({
-    name: `a replicated store in Python ${expected ? "holds" : "is caught at a stale read"}`,
+    name: `a replicated store in Python ${expected ? "passes" : "with stale reads is caught"}`,
     ...needsPython,
     async fn() {
       const program = `${ROOT}chaos/examples/replicated.py`;

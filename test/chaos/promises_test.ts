@@ -46,7 +46,7 @@ function calls(...all: readonly (readonly [number, string, Json, Json?])[]): Rec
   }));
 }
 
-Deno.test("sequential: another client may read an old value, the writer may not", () => {
+Deno.test("sequential: other clients may read a stale value, but the writer may not", () => {
   const flaws = (...all: Parameters<typeof calls>) =>
     runOf("sequential").conclude!({ calls: calls(...all), faults: [], elections: [] }).flaws;
   assertEquals(flaws([1, "r0", 1], [2, "r0", "read", null]), []);
@@ -54,7 +54,7 @@ Deno.test("sequential: another client may read an old value, the writer may not"
   assertEquals(flaws([1, "r0", 1], [2, "r0", "read", 1], [2, "r0", "read", null]).length, 1);
 });
 
-Deno.test("eventual: nodes have to come to agree, on something that was written", () => {
+Deno.test("eventual: nodes must converge on a value that was written", () => {
   const judge = (first: Json, second: Json, ...more: Parameters<typeof calls>) => {
     const run = runOf("eventual");
     const finals = run.after();
@@ -75,12 +75,15 @@ Deno.test("eventual: nodes have to come to agree, on something that was written"
     return [run.settled!(), ...flaws.map(({ message }) => message)];
   };
   assertEquals(judge(1, 1, [3, "r0", "read", 2]), [true]);
-  assertEquals(judge(1, 2), [false, "nodes never came to agree on r0: n1 1, n2 2"]);
-  assertEquals(judge(null, null), [true, "r0 had acknowledged writes, and no node has any"]);
-  assertEquals(judge(2, 2, [3, "r0", "read", 7]), [true, "r0 was read as 7, which nobody wrote"]);
+  assertEquals(judge(1, 2), [false, "nodes never converged on r0: n1 1, n2 2"]);
+  assertEquals(judge(null, null), [true, "r0 had acknowledged writes, but no node has a value"]);
+  assertEquals(judge(2, 2, [3, "r0", "read", 7]), [
+    true,
+    "r0 was read as 7, which no client wrote",
+  ]);
 });
 
-Deno.test("a promise that a workload can't be held to is refused", () => {
+Deno.test("a consistency model that the workload cannot check is rejected", () => {
   assertEquals(promiseObstacle("txn", "snapshot-isolation"), undefined);
   assertEquals(promiseObstacle("list-append", "PL-3"), undefined);
   assertEquals(typeof promiseObstacle("txn", "eventual"), "string");

@@ -16,7 +16,7 @@ export async function runEnough(options: RunOptions): Promise<RunRecord> {
   try {
     for (let { timeLimitMs } = options;; timeLimitMs *= 3) {
       const record = await run({ ...options, timeLimitMs }, { out });
-      const sawEnough = !/^not shown: at least \d+ operations/.test(record.reason);
+      const sawEnough = !/^coverage check failed: at least \d+ operations/.test(record.reason);
       if (sawEnough || 3 * timeLimitMs > TIME_LIMIT_MS_MAX) return record;
     }
   } finally {

@@ -34,7 +34,7 @@ class Recorder {
           detail: "done",
           verify: () =>
             options.fails
-              ? Promise.reject(new Error("the bench failed"))
+              ? Promise.reject(new Error("the runner failed"))
               : Promise.resolve({ bit: options.bit ?? true, detail: "felt" }),
           heal: () => {
             this.heals++;
@@ -47,7 +47,7 @@ class Recorder {
   }
 }
 
-Deno.test("one fault at a time in a layer, layers beside each other, all healed at the end", async () => {
+Deno.test("faults are sequential within a layer, concurrent across layers, and all healed", async () => {
   const recorder = new Recorder();
   const faults: Fault[] = [];
   const returned = await runNemeses({
@@ -76,7 +76,7 @@ Deno.test("one fault at a time in a layer, layers beside each other, all healed 
   for (let i = 0; i + 1 < turns.length; i += 2) assert(turns[i] !== turns[i + 1]);
 });
 
-Deno.test("a bench that fails heals all the same, and says why", async () => {
+Deno.test("after an error, the scheduler heals all faults and rejects with that error", async () => {
   const recorder = new Recorder();
   await assertRejects(
     () =>
@@ -87,13 +87,13 @@ Deno.test("a bench that fails heals all the same, and says why", async () => {
         stopped: () => false,
       }),
     Error,
-    "the bench failed",
+    "the runner failed",
   );
   assertEquals(recorder.active.size, 0);
   assertEquals(recorder.strikes, recorder.heals);
 });
 
-Deno.test("names, needs and abilities of nemeses", () => {
+Deno.test("nemeses are resolved by name and matched to a system's abilities", () => {
   assertEquals(nemesesNamed(["none"]), []);
   assertEquals(nemesesNamed(["all", "kill"]), MAIN_NEMESES);
   assertEquals(nemesesNamed(["kill", "partition-ring"]).map(({ name }) => name), [

@@ -4,13 +4,13 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { savePlan } from "../../chaos/campaign/campaign.ts";
 import { answer } from "../../chaos/serve.ts";
 
-Deno.test("reports are listed and served, and nothing above or hidden is", async () => {
+Deno.test("reports are listed and served, but hidden files and files outside the root are not", async () => {
   const dir = Deno.makeTempDirSync();
   const root = `${dir}/reports`;
   try {
     const get = (path: string, method = "GET") =>
       answer(new Request(`http://localhost${path}`, { method }), root);
-    assertStringIncludes(await (await get("/")).text(), "Nothing here yet");
+    assertStringIncludes(await (await get("/")).text(), "No reports yet");
     Deno.mkdirSync(`${root}/a-campaign/a-run`, { recursive: true });
     Deno.writeTextFileSync(`${root}/a-campaign/index.html`, "<p>overview");
     savePlan({ version: 1, seed: 1, runs: [] }, `${root}/a-campaign`);

@@ -7,7 +7,7 @@ import type { SystemNode } from "../../chaos/types.ts";
 
 const ANSWER = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}";
 
-Deno.test("an attempt on a connection that is reset is not sent again behind the client's back", async () => {
+Deno.test("an attempt whose connection is reset is not silently resent", async () => {
   let requests = 0;
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {
@@ -39,5 +39,5 @@ Deno.test("an attempt on a connection that is reset is not sent again behind the
   for (const socket of sockets) socket.destroy();
   await new Promise((resolve) => server.close(resolve));
   const refused = { kind: "refused", error: "connection refused" } as const;
-  assertEquals(await session.attempt({ ...put, method: "PUT" }), refused, "nobody listens");
+  assertEquals(await session.attempt({ ...put, method: "PUT" }), refused, "the server is closed");
 });

@@ -16,23 +16,23 @@ for (
   ] as const
 ) {
   Deno.test({
-    name: `the bench leaves nothing when its ${target} gets ${signal} while nodes are paused`,
+    name: `no process survives when the ${target} gets ${signal} while nodes are paused`,
     ignore: Deno.build.os !== "linux",
     async fn() {
       // One node is sufficient and starts fastest. Only the first case uses three.
       const nodes = target === "task" && signal === "SIGINT" ? 3 : 1;
       const tool = new BenchTool([...ARGS, "--nodes", `${nodes}`]);
       try {
-        await tool.prints("broken: pause-all");
+        await tool.prints("active faults: pause-all");
         Deno.kill(target === "task" ? tool.child.pid : tool.runner(), signal);
         await until(
-          "nothing is left",
+          "all processes have exited",
           GONE_TIMEOUT_MS,
           () => processesWith(tool.dir).length === 0,
         );
         if (signal === "SIGKILL") return;
         const { output } = await tool.ended();
-        assertStringIncludes(output, "it was interrupted");
+        assertStringIncludes(output, "the run was interrupted");
         const run = `${tool.dir}/pontoon-register-pause-all-5`;
         const results = JSON.parse(Deno.readTextFileSync(`${run}/results.json`));
         assertEquals([results.valid, results.interrupted], ["unknown", true]);

@@ -5,12 +5,12 @@ import { canMount, SmallDisks } from "../../chaos/systems/small_disks.ts";
 
 function cannotMount(): boolean {
   if (canMount()) return false;
-  console.log("skipped: needs root that may mount");
+  console.log("skipped: requires root with permission to mount");
   return true;
 }
 
 Deno.test({
-  name: "a full disk refuses writes until it is emptied, and its files stay when it goes",
+  name: "a full disk rejects writes until it is healed, and its files survive unmounting",
   ignore: cannotMount(),
   fn() {
     const folder = `${Deno.makeTempDirSync({ prefix: "pontoon-chaos-" })}/n1`;

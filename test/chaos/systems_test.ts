@@ -81,7 +81,7 @@ async function checkTransactions(node: SystemNode): Promise<void> {
 }
 
 for (const name of ["deno-kv", ...WRONG_SYSTEMS]) {
-  Deno.test(`${name} serves the clients' API through links, and again after a restart`, async () => {
+  Deno.test(`${name} serves the key API through the proxy and is ready again after a restart`, async () => {
     const dir = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
     const system = await createSystem({ name, nodes: 2, dir, net: "proxy", seed: 1 });
     try {
@@ -102,7 +102,7 @@ for (const name of ["deno-kv", ...WRONG_SYSTEMS]) {
 }
 
 Deno.test({
-  name: "etcd serves the clients' API, and its links are told apart by who dialled",
+  name: "etcd serves the key API, and its peer links can be cut per dialler",
   ignore: lacks("etcd"),
   async fn() {
     const dir = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
@@ -124,7 +124,7 @@ Deno.test({
       });
       assert((await strike!.verify()).bit);
       await strike!.heal();
-      await until("the old one follows", 15_000, async () => {
+      await until("the old leader follows the new one", 15_000, async () => {
         return (await system.status(old!))?.[0]?.leader === (await system.leader())?.name;
       });
     } finally {
@@ -135,7 +135,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "the wall clock of a program that knows nothing of the bench can be set",
+  name: "the wall clock of an unmodified program can be offset",
   ignore: lacks("faketime"),
   async fn() {
     const dir = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
@@ -170,7 +170,7 @@ function processesWith(text: string): number[] {
 }
 
 Deno.test({
-  name: "a bench that is killed leaves nothing behind, not even a stopped node",
+  name: "a killed runner leaves no process, not even a paused node",
   ignore: Deno.build.os !== "linux",
   async fn() {
     const dir = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
@@ -199,12 +199,12 @@ Deno.test({
     bench.kill("SIGKILL");
     await bench.status;
     await reader.cancel();
-    await until("all is gone", 10_000, () => processesWith(dir).length === 0);
+    await until("all processes have exited", 10_000, () => processesWith(dir).length === 0);
     Deno.removeSync(dir, { recursive: true });
   },
 });
 
-Deno.test("a node that ended by itself and was to be paused then is started again with the resumption", async () => {
+Deno.test("a node that exits and is then paused is restarted when it is resumed", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
   const file = (name: string) => `${dir}/${name}`;
   const place = {
@@ -238,9 +238,9 @@ Deno.test("a node that ended by itself and was to be paused then is started agai
   try {
     const [node] = cluster.nodes;
     await cluster.restart(node!);
-    await until("it ended", 10_000, () => cluster.ends.length === 1);
+    await until("the node exited", 10_000, () => cluster.ends.length === 1);
     await cluster.pause(node!);
-    await until("its restart has come due", 10_000, () => node!.owedRestart);
+    await until("its restart is due", 10_000, () => node!.owedRestart);
     assert(!node!.running);
     cluster.resume(node!);
     assert(node!.running);

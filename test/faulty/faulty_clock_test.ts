@@ -30,7 +30,7 @@ function setUp() {
   };
 }
 
-Deno.test("FaultyClock sets and drifts wall time, and monotonic time never jumps", () => {
+Deno.test("FaultyClock offsets and drifts wall time, and monotonic time never jumps", () => {
   using set = setUp();
   const { control, status } = machineFiles(`${set.dir}/data`);
   writeJson(control, { generation: 1, settings: { wallOffsetMs: -86_400_000 } });

@@ -92,7 +92,7 @@ function act(random: SeededRandom, disks: readonly Disk[]): Promise<unknown> | v
   }
 }
 
-Deno.test("a power cut that takes everything leaves what the simulator's disk keeps", async () => {
+Deno.test("losing all unsynced changes leaves the same files as on the simulator's disk", async () => {
   for (let round = 0; round < 60; round++) {
     const random = new SeededRandom(`${SEED}-${round}`);
     const dir = tempDir();
@@ -126,7 +126,7 @@ Deno.test("a power cut that takes everything leaves what the simulator's disk ke
   }
 });
 
-Deno.test("whatever persists, synced bytes stay and every sector holds one of its versions", () => {
+Deno.test("after a partial loss, synced bytes remain and every sector holds one of its versions", () => {
   let partial = 0;
   for (let round = 0; round < 40; round++) {
     const random = new SeededRandom(`${SEED}-partial-${round}`);
@@ -144,10 +144,10 @@ Deno.test("whatever persists, synced bytes stay and every sector holds one of it
       assertEquals(loss.writes, 2);
       const bytes = Deno.readFileSync(`${dir}/log`);
       assertEquals(bytes.length, 8192);
-      assert(bytes.subarray(0, 4096).every((byte) => byte === 1), "synced and not written since");
+      assert(bytes.subarray(0, 4096).every((byte) => byte === 1), "synced bytes changed");
       for (let at = 4096; at < 8192; at += 512) {
         const sector = bytes.subarray(at, at + 512);
-        assert(sector.every((byte) => byte === sector[0]), "a sector is whole");
+        assert(sector.every((byte) => byte === sector[0]), "a sector is torn");
         const written = [[4096, 6144, 2], [5120, 7168, 3]].filter(([from, to]) =>
           at >= from! && at < to!
         ).map(([, , value]) => value!);
@@ -159,10 +159,10 @@ Deno.test("whatever persists, synced bytes stay and every sector holds one of it
       removeTempDir(dir);
     }
   }
-  assert(partial > 0, "no cut was partial");
+  assert(partial > 0, "no power loss was partial");
 });
 
-Deno.test("a write under way is not covered by a sync that began before it ended", async () => {
+Deno.test("an fsync does not cover a write that was still in flight when it started", async () => {
   const dir = tempDir();
   try {
     using opened = openDisk(dir);
@@ -193,7 +193,7 @@ function steered(settings: MachineSettings, check: (opened: Opened) => void | Pr
 }
 
 Deno.test(
-  "a quota refuses growth, and only growth",
+  "a quota rejects only writes that grow a file",
   steered({ quotaBytes: 1000 }, ({ disk, machine }) => {
     const file = disk.open("f", { create: true });
     file.writeSync(new Uint8Array(900), 0);
@@ -209,7 +209,7 @@ Deno.test(
 );
 
 Deno.test(
-  "syncs can be slow",
+  "an injected delay slows fsyncs",
   steered({ syncDelayMs: 30 }, async ({ disk, machine }) => {
     const file = disk.open("f", { create: true });
     const startMs = performance.now();
@@ -221,7 +221,7 @@ Deno.test(
 );
 
 Deno.test(
-  "syncs can fail, and then nothing is durable",
+  "an injected fsync failure leaves changes unsynced",
   steered({ syncFails: true }, async ({ disk, machine }) => {
     const file = disk.open("f", { create: true });
     const cause = await assertRejects(() => file.sync(), DiskError);

@@ -48,7 +48,7 @@ class CounterRun implements WorkloadRun {
       body: { type: "read" },
       reads: true,
       at,
-      expected: '"value": a whole number',
+      expected: '"value": an integer',
       read: ({ value }) => Number.isInteger(value) ? value : undefined,
     });
   }
@@ -81,20 +81,20 @@ class CounterRun implements WorkloadRun {
     );
     const expected = this.#open.length === 0
       ? `${sums[0]}`
-      : `one of the sums from ${sums[0]} to ${sums.at(-1)} that unknown adds allow`;
+      : `one of the sums from ${sums[0]} to ${sums.at(-1)} that indeterminate adds allow`;
     const names = this.#settings.nodes().map(({ name }) => name);
     const flaws = !isComplete
       ? []
       : this.#final.flatMap((value, at): Flaw[] =>
         value === undefined || this.#sums.has(value) ? [] : [{
-          message: `the last read of ${names[at]} is ${value}, not ${expected}`,
+          message: `the final read of ${names[at]} is ${value}, not ${expected}`,
           calls: [last.get(names[at]!)!.call],
         }]
       );
     return {
       flaws,
       holds: `every node counts ${expected}`,
-      ...(isComplete ? {} : { undecided: "there were no last reads" }),
+      ...(isComplete ? {} : { undecided: "there were no final reads" }),
       figures: [],
     };
   }
@@ -102,7 +102,7 @@ class CounterRun implements WorkloadRun {
 
 export const pnCounter: WorkloadDefinition = {
   name: "pn-counter",
-  summary: "a counter that goes up and down, the same on every node in the end",
+  summary: "an eventually consistent counter with increments and decrements",
   needs: ["messages"],
   kinds: ["add", "read"],
   start: (settings) => new CounterRun(settings, -DELTA_MAX),
@@ -110,7 +110,7 @@ export const pnCounter: WorkloadDefinition = {
 
 export const gCounter: WorkloadDefinition = {
   name: "g-counter",
-  summary: "a counter that only goes up, the same on every node in the end",
+  summary: "an eventually consistent grow-only counter",
   needs: ["messages"],
   kinds: ["add", "read"],
   start: (settings) => new CounterRun(settings, 0),

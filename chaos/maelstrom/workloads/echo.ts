@@ -7,7 +7,7 @@ import { textOf } from "../json.ts";
 
 export const echo: WorkloadDefinition = {
   name: "echo",
-  summary: "nodes send back what they are sent",
+  summary: "nodes echo each request's payload",
   needs: ["messages"],
   kinds: ["echo"],
   start({ random }) {
@@ -27,10 +27,10 @@ export const echo: WorkloadDefinition = {
           const { node, outcome } = call;
           const sent = textOf(valueOf(call));
           if (outcome?.type !== "ok" || textOf(outcome.output) === sent) return [];
-          const message = `${node} was sent ${sent} and sent back ${textOf(outcome.output)}`;
+          const message = `${node} received ${sent} but returned ${textOf(outcome.output)}`;
           return [{ message, calls: [call.call] }];
         });
-        return { flaws, holds: "every answer is what was sent", figures: [] };
+        return { flaws, holds: "every response echoes its request", figures: [] };
       },
     };
   },

@@ -96,7 +96,7 @@ class KafkaRun implements WorkloadRun {
       key,
       value,
       body: { type: "send", key, msg: value },
-      expected: '"offset": a whole number below 2^53',
+      expected: '"offset": an integer below 2^53',
       read: ({ offset }) => Number.isSafeInteger(offset) ? offset : undefined,
     });
   }
@@ -208,11 +208,11 @@ class KafkaRun implements WorkloadRun {
     });
     const holds =
       `${number(this.#known.size)} messages in ${number(this.#logs.begun)} logs, none lost, ` +
-      "doubled or out of order";
+      "duplicated or out of order";
     return {
       flaws,
       holds,
-      ...(isComplete ? {} : { undecided: "there were no last reads" }),
+      ...(isComplete ? {} : { undecided: "there were no final reads" }),
       figures: [],
     };
   }
@@ -220,7 +220,7 @@ class KafkaRun implements WorkloadRun {
 
 export const kafka: WorkloadDefinition = {
   name: "kafka",
-  summary: "append-only logs: nothing lost, doubled, skipped or out of order",
+  summary: "append-only logs: no lost, duplicated, skipped or reordered messages",
   needs: ["messages"],
   kinds: ["send", "poll", "assign"],
   start: (settings) => new KafkaRun(settings),

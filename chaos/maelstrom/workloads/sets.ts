@@ -101,7 +101,7 @@ export const broadcast: WorkloadDefinition = {
 
 export const gSet: WorkloadDefinition = {
   name: "g-set",
-  summary: "a set that only grows, the same on every node in the end",
+  summary: "an eventually consistent grow-only set",
   needs: ["messages"],
   kinds: ["add", "read"],
   start: (settings) =>

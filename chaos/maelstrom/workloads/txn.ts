@@ -67,7 +67,7 @@ class TxnRun implements WorkloadRun {
     return rpcCall({
       value: steps,
       body: { type: "txn", txn: steps },
-      expected: '"txn": the same steps, reads with what they found',
+      expected: '"txn": the requested operations, with the values of reads filled in',
       read: ({ txn }) => completes(steps, txn, this.#model) ? txn : undefined,
     });
   }
@@ -97,7 +97,10 @@ class TxnRun implements WorkloadRun {
       });
       if (verdict.verdict === "illegal") flaws.push(...flawsOf(verdict, model));
       if (verdict.verdict === "unknown") {
-        undecided.push(...verdict.remarks.map(({ text }) => text), `${model} was not decided`);
+        undecided.push(
+          ...verdict.remarks.map(({ text }) => text),
+          `the check for ${model} was inconclusive`,
+        );
       }
     }
     const count = calls.filter(({ outcome }) => outcome?.type === "ok").length;

@@ -6,7 +6,7 @@ import { textOf } from "../json.ts";
 
 export const uniqueIds: WorkloadDefinition = {
   name: "unique-ids",
-  summary: "nodes make ids that are unique everywhere",
+  summary: "nodes generate globally unique IDs",
   needs: ["messages"],
   kinds: ["generate"],
   start: () => ({
@@ -27,8 +27,8 @@ export const uniqueIds: WorkloadDefinition = {
         if (before === undefined) first.set(id, call);
         else {
           const who = before.node === call.node
-            ? `${call.node} made it twice`
-            : `${before.node} and ${call.node} both made it`;
+            ? `${call.node} generated it twice`
+            : `${before.node} and ${call.node} both generated it`;
           flaws.push({
             message: `the id ${id} is not unique: ${who}`,
             calls: [before.call, call.call],

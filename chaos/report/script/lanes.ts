@@ -107,7 +107,11 @@ export function drawLeaders(
       context.fill();
       context.globalAlpha = 1;
       const leader = data.nodes[span.leader];
-      const text = leads ? `leads term ${span.term}` : leader === undefined ? "no leader" : leader;
+      const text = leads
+        ? `leader, term ${span.term}`
+        : leader === undefined
+        ? "no leader"
+        : leader;
       if (long > context.measureText(text).width + 14) {
         context.fillStyle = leads ? colours.panel : colours.dim;
         context.fillText(text, from + 7, y + row / 2 - 2);
@@ -121,7 +125,7 @@ export function drawLeaders(
           leads
             ? `${node} leads`
             : leader === undefined
-            ? `${node} knows of no leader`
+            ? `${node} has no leader`
             : `${node} follows ${leader}`,
           `term ${span.term}, from ${(span.from / 1000).toFixed(2)} s to ${
             (span.to / 1000).toFixed(2)

@@ -219,7 +219,7 @@ export function startReport(): void {
         );
         button.textContent = "Copied";
       } catch {
-        button.textContent = "Select it by hand";
+        button.textContent = "Cannot copy: select the text";
       }
     });
   }

@@ -42,10 +42,10 @@ export function describeAt(
   const { at, took, kind, node, client, outcome, attempts, text } = data.calls;
   const callLines = (i: number): string[] => [
     text[i] ?? data.kinds[kind[i]!]!,
-    ["decided", "refused: did not happen", "outcome unknown"][outcome[i]!]! +
+    ["ok", "failed with no effect", "outcome unknown"][outcome[i]!]! +
     (took[i] === null ? "" : ` after ${took[i]! < 10 ? took[i]! : Math.round(took[i]!)} ms`) +
     (attempts[i]! > 1 ? ` and ${attempts[i]} attempts` : ""),
-    `client ${client[i]! + 1} at ${data.nodes[node[i]!] ?? "a node that left"}, ${
+    `client ${client[i]! + 1} at ${data.nodes[node[i]!] ?? "a removed node"}, ${
       (at[i]! / 1000).toFixed(3)
     } s`,
   ];
@@ -61,8 +61,8 @@ export function describeAt(
     if (rates[0]![slice] === undefined) return [];
     const told = (outcomeAt: number) => Math.round(rates[outcomeAt]![slice]!).toLocaleString("en");
     return [
-      `${told(0)} decided a second`,
-      `${told(1)} refused, ${told(2)} unknown`,
+      `${told(0)} ok per second`,
+      `${told(1)} failed, ${told(2)} unknown`,
       `from ${((fromMs + slice * lengthMs) / 1000).toFixed(2)} s, over ${lengthMs} ms`,
     ];
   }

@@ -49,7 +49,7 @@ function compareOf(compare: Compare): unknown {
   }
   // etcd evaluates every value comparison on a missing key as false, but the key API requires true.
   if ("text" in compare && compare.op === "!=") {
-    throw new StoreError("etcd can't ask whether a value is absent or another");
+    throw new StoreError("etcd cannot express the condition that a value is missing or different");
   }
   const result = RESULTS[compare.op];
   return "revision" in compare
@@ -132,7 +132,7 @@ export function etcdStore(target: string): Store {
     try {
       return (await ask("lease/grant", { TTL: String(Math.ceil(ttlMs / 1000)) })).ID;
     } catch (cause) {
-      throw new StoreError(`no lease, so nothing was written: ${cause}`);
+      throw new StoreError(`Cannot grant a lease, so nothing was written: ${cause}`);
     }
   };
   return {

@@ -38,7 +38,7 @@ function toldBy(place: Place): AgentStatus {
 }
 
 function obstacle(): string | undefined {
-  if (programs() === undefined) return "needs PostgreSQL's server (apt-get install postgresql)";
+  if (programs() === undefined) return "needs the PostgreSQL server (apt-get install postgresql)";
   return Deno.uid() === 0 && findProgram(["setpriv"]) === undefined
     ? "PostgreSQL does not run as root: use another user, or install setpriv (apt-get install util-linux)"
     : undefined;
@@ -82,7 +82,7 @@ export function postgres(isSync: boolean): Foreign {
          * promoted.
          */
         examine: (place) =>
-          until(`${place.name} has its primary's log`, FORMED_TIMEOUT_MS, () => {
+          until(`${place.name} is replicating`, FORMED_TIMEOUT_MS, () => {
             return existsSync(statusFile(place)) && toldBy(place).isLinked;
           }).then(() => {}),
         clock: (place) =>

@@ -34,7 +34,7 @@ async function connectToPrimary(servers: readonly string[]): Promise<Client> {
     if (told?.rows[0].replica === false) return client;
     drop(client);
   }
-  throw new StoreError("no server takes writes");
+  throw new StoreError("no primary is reachable");
 }
 
 /** Returns a store for `servers`, a list of HOST:PORT addresses that are tried in order. */

@@ -127,7 +127,7 @@ export function redisCluster(isSync: boolean): Foreign {
         },
         /** Waits for the initial sync, without which a replica cannot take over. */
         examine: ({ name }) =>
-          until(`${name}'s servers are linked`, FORMED_TIMEOUT_MS, async () => {
+          until(`${name}'s servers are replicating`, FORMED_TIMEOUT_MS, async () => {
             const linked = await Promise.all(on(name).map((one) => isLinked(addressOf(one))));
             return linked.every(Boolean);
           }).then(() => {}),

@@ -92,7 +92,7 @@ export function redisSentinel(isSync: boolean): Foreign {
       status,
       /** Waits for sentinel discovery and the initial sync, which a failover requires. */
       examine: (place) =>
-        until(`${place.name} knows the others`, FORMED_TIMEOUT_MS, async () => {
+        until(`${place.name} has discovered the other nodes`, FORMED_TIMEOUT_MS, async () => {
           const master = await masterAt(place).catch(() => undefined);
           return Number(master?.get("num-other-sentinels")) >= places.length - 1 &&
             await isLinked(place.http);

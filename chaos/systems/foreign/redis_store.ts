@@ -91,11 +91,13 @@ function storeOf(client: Redis | Cluster, copies: number): Store {
     const replies = await client.pipeline([[command, ...args], wait]).exec();
     const [[error, reply], [, written]] = replies as [[Error | null, unknown], [unknown, number]];
     if (error !== null) throw error;
-    if (!(written >= copies)) throw new Error(`${written} of ${copies} replicas have it`);
+    if (!(written >= copies)) {
+      throw new Error(`only ${written} of ${copies} replicas confirmed the write`);
+    }
     return reply;
   };
   const attempt = async (command: string, ...args: string[]): Promise<unknown> => {
-    if (client.status !== "ready") throw new StoreError("no connection; nothing was sent");
+    if (client.status !== "ready") throw new StoreError("not connected, so nothing was sent");
     try {
       return await call(command, ...args);
     } catch (error) {
@@ -112,7 +114,7 @@ function storeOf(client: Redis | Cluster, copies: number): Store {
       const mustBeNew = operation?.op === "put" && compare !== undefined && "exists" in compare &&
         !compare.exists;
       if (then.length !== 1 || compares.length !== (mustBeNew ? 1 : 0)) {
-        throw new StoreError("Redis has no such transactions");
+        throw new StoreError("the Redis store does not support this transaction");
       }
       const reply = await attempt(...commandOf(operation!), ...mustBeNew ? ["NX"] : []);
       // NX left the existing value in place.

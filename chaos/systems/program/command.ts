@@ -70,11 +70,11 @@ export function programWords(command: string, wantsPort: boolean): CommandWords 
   const unknown = used.find((name) => !(name in PLACEHOLDERS));
   if (unknown !== undefined) {
     const known = Object.keys(PLACEHOLDERS).map((name) => `{${name}}`).join(", ");
-    throw new CommandLineError(`there is no {${unknown}}: there are ${known}`);
+    throw new CommandLineError(`unknown placeholder {${unknown}}: use one of ${known}`);
   }
   if (wantsPort && !used.includes("port")) {
     throw new CommandLineError(
-      "it has no {port}: each node has to listen where the bench will ask it",
+      "it has no {port}: each node must listen on the port that the runner assigns",
     );
   }
   return parsed;
@@ -168,7 +168,11 @@ class Leaders {
     const text = await response.text();
     if (response.ok) leaderIn(text, place, layout);
     else if (response.status === 404) {
-      throw new ContractError(`${place.name}, GET ${this.#path}`, "to hear who leads", "404");
+      throw new ContractError(
+        `${place.name}, GET ${this.#path}`,
+        "a response that names the leader",
+        "404",
+      );
     }
   }
 
@@ -224,7 +228,7 @@ export function leaderIn(text: string, place: Place, layout: Layout): LeaderAnsw
   const name = nodeNamed(String(told), layout);
   if (name !== undefined) return { leader: name, ...term };
   throw new ContractError(
-    `${place.name}, who leads`,
+    `${place.name}, leader endpoint`,
     'the name, number or address of a node, true or false, alone or as "leader" of a JSON object',
     text.slice(0, ANSWER_CHARACTERS_MAX),
   );

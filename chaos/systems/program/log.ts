@@ -65,7 +65,7 @@ export class BoundedLog {
       const end = this.#latest(Math.min(missing, TAIL_BYTES_MAX));
       const leftOut = missing - end.length;
       if (leftOut > 0) {
-        writeAll(this.#file, new TextEncoder().encode(`\n… ${leftOut} bytes left out …\n`));
+        writeAll(this.#file, new TextEncoder().encode(`\n… ${leftOut} bytes omitted …\n`));
       }
       writeAll(this.#file, end);
     }

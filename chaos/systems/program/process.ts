@@ -128,10 +128,10 @@ export class ProgramProcess implements NodeControl {
     this.#asked = true;
     this.#tree.signal("SIGTERM");
     try {
-      await until("the program has ended", timeoutMs, () => !this.#tree.alive);
+      await until("the program has exited", timeoutMs, () => !this.#tree.alive);
     } catch {
       await this.kill();
-      throw new Error(`SIGTERM did not end the program within ${timeoutMs} ms`);
+      throw new Error(`the program did not exit within ${timeoutMs} ms of SIGTERM`);
     }
     return await this.#ended;
   }

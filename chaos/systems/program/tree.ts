@@ -120,7 +120,7 @@ export class ProcessTree {
       if (!this.alive) return;
       await new Promise((resolve) => setTimeout(resolve, ROUND_MS));
     }
-    throw new Error(`Cannot end the processes ${this.look().map(({ pid }) => pid).join(", ")}`);
+    throw new Error(`Cannot kill the processes ${this.look().map(({ pid }) => pid).join(", ")}`);
   }
 
   /** True if the kernel reports every process as stopped. */

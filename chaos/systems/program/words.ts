@@ -40,7 +40,7 @@ class Splitter {
       else if (character === "~" && this.#word === undefined) this.#home();
       else if (OPERATORS.includes(character)) {
         throw new CommandLineError(
-          `${character} needs a shell: put the command into sh -c '…', or ${character} into quotes`,
+          `${character} needs a shell: wrap the command in sh -c '…', or quote ${character}`,
         );
       } else this.#add(character);
       this.#at++;
@@ -90,7 +90,9 @@ class Splitter {
     if (found === null) return this.#add("$");
     const name = (found[1] ?? found[2])!;
     const value = this.#variable(name);
-    if (value === undefined) throw new CommandLineError(`the environment has no ${name}`);
+    if (value === undefined) {
+      throw new CommandLineError(`the environment variable ${name} is not set`);
+    }
     this.#add(value);
     this.#at += found[0].length - 1;
   }

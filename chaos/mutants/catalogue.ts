@@ -1,4 +1,5 @@
-// Every known bug of the catalogue.
+// The catalogue of mutants: deliberate bugs that the tests, the simulator or the chaos runner must
+// detect.
 
 import { CALL_MUTANTS } from "./catalogue/calls.ts";
 import { CLIENT_MUTANTS } from "./catalogue/clients.ts";

@@ -1,5 +1,5 @@
-// A copy of the tree that known bugs are put into, one after the other. Kept for all of them, so that a run
-// compiles only the file that differs. Owns its folder; never writes outside of it.
+// A temporary copy of the checkout to which mutants are applied. One copy is reused for successive
+// mutants, so that only the changed file is recompiled. Nothing outside the copy is written.
 
 import { MUTANTS } from "./catalogue.ts";
 import type { Mutant } from "./types.ts";
@@ -9,17 +9,17 @@ const COPIED = [
   ...["src", "checker", "chaos", "test/sim", "test/mutants", "scripts/types"],
   ...["deno.json", "deno.lock"],
 ];
-/** Not part of any program: dependencies, outputs, tests. */
+/** Names that are not copied: dependencies, outputs, hidden files and tests. */
 const SKIPPED = /^(node_modules|out|testdata|\..*)$|_test\.ts$/;
 
-/** The mutant called `name`. Throws if there is none. */
+/** Returns the mutant called `name`. Throws if there is none. */
 export function mutantNamed(name: string): Mutant {
   const mutant = MUTANTS.find((mutant) => mutant.name === name);
   if (mutant === undefined) throw new Error(`There is no mutant ${name}`);
   return mutant;
 }
 
-/** `text` with the bug in it. Throws unless the target occurs exactly once. */
+/** Applies the mutant to `text`. Throws unless its target occurs exactly once. */
 export function mutate(mutant: Mutant, text: string): string {
   const count = text.split(mutant.target).length - 1;
   if (count !== 1) throw new Error(`${mutant.name}: its target occurs ${count} times`);
@@ -28,21 +28,24 @@ export function mutate(mutant: Mutant, text: string): string {
 
 export class MutantTree {
   readonly folder: string;
-  /** The file that has a bug in it, as it was: the tree it was copied from may be another one by now. */
+  /**
+   * Original contents of the mutated file. The source checkout may have changed since it was
+   * copied.
+   */
   #original: { readonly path: string; readonly text: string } | undefined;
 
   private constructor(folder: string) {
     this.folder = folder;
   }
 
-  /** Copies the tree as it is. */
+  /** Copies the current checkout to a temporary directory. */
   static create(): MutantTree {
     const folder = Deno.makeTempDirSync({ prefix: "mutants-" });
     for (const path of COPIED) copy(new URL(path, ROOT), `${folder}/${path}`);
     return new MutantTree(folder);
   }
 
-  /** Puts the bug in, in place of the one before; undefined: takes that one out. */
+  /** Reverts the mutant from the previous call, then applies `mutant`, if given. */
   become(mutant: Mutant | undefined): void {
     if (this.#original !== undefined) {
       Deno.writeTextFileSync(this.#original.path, this.#original.text);
@@ -54,7 +57,7 @@ export class MutantTree {
     this.add(mutant);
   }
 
-  /** Puts a bug in beside those that are there. */
+  /** Applies a mutant in addition to those already applied. */
   add(mutant: Mutant): void {
     const path = this.#path(mutant.file);
     Deno.writeTextFileSync(path, mutate(mutant, Deno.readTextFileSync(path)));

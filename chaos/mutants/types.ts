@@ -1,30 +1,33 @@
-// A known bug as a small replacement in a copy of the tree: the product carries no bug switches.
+// Definition of a mutant: a deliberate bug, injected by replacing text in a copy of the source, so
+// that the product needs no switches for it.
 
 export interface Mutant {
-  /** In kebab-case; names the bug, not the cure. */
+  /** Kebab-case name that describes the bug, not the fix. */
   readonly name: string;
-  /** The property it breaks. */
+  /** Property that the bug violates. */
   readonly breaks: string;
-  /** Where the bug, or the rule against it, is known from. */
+  /** Source in which the bug, or the rule that prevents it, is described. */
   readonly seenIn?: string;
-  /** Path from the repository's root. */
+  /** Path of the file to mutate, relative to the repository root. */
   readonly file: string;
-  /** Occurs exactly once in the file. */
+  /** Source text to replace. It must occur exactly once in the file. */
   readonly target: string;
-  /** Type-checks in the target's place. */
+  /** Replacement text. The mutated file must still type-check. */
   readonly replacement: string;
-  /** Seeds of this theme of the simulator are tried first. */
+  /** Simulator theme whose seeds are tried first. */
   readonly theme?: string;
-  /** A command that should show the bug, in a copy of the tree that has it. */
+  /** Command that detects the bug when it is run in the mutated copy. */
   readonly recipe?: string;
 }
 
-/** Recipes of mutants that a test of `file` kills, by a word that stands in its name and in no other there. */
+/**
+ * Returns a builder of recipes that run one test of `file`, selected by a word unique to its name.
+ */
 export function killedBy(file: string): (word: string) => string {
   return (word) => `deno test -A --filter ${word} ${file}`;
 }
 
-/** Whether a test of its own shows what the simulator can't. */
+/** Returns whether the mutant is detected by a dedicated test instead of by the simulator. */
 export function hasOwnTest({ recipe }: Mutant): boolean {
   return recipe?.startsWith("deno test ") === true;
 }

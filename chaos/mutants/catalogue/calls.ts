@@ -1,4 +1,4 @@
-// Known bugs of calls that travel together.
+// Mutants of request batching (`POST /calls`) in the SDK and the server.
 
 import { killedBy, type Mutant } from "../types.ts";
 

@@ -1,4 +1,4 @@
-// Known bugs that clients bring out which are many, hang up or stop reading.
+// Mutants that are exposed by many clients, or by clients that disconnect or stop reading.
 
 import type { Mutant } from "../types.ts";
 

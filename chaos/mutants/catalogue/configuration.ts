@@ -1,8 +1,9 @@
-// Known bugs of membership changes within a group.
+// Mutants of Raft membership changes.
 //
-// A campaign with a committed, unapplied change can't come about in the whole node: applies are done in the
-// very turn that commits them, and a replica whose applies wait for a snapshot to load neither ticks nor
-// campaigns. `campaigns-before-its-state-is-whole` takes that guard away instead.
+// There is no mutant for campaigning with a committed but unapplied change, because a full node
+// cannot reach that state: entries are applied in the same turn that commits them, and a replica
+// that is loading a snapshot does not tick. `campaigns-before-its-state-is-whole` removes that
+// guard instead.
 
 import type { Mutant } from "../types.ts";
 

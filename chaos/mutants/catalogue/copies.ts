@@ -1,4 +1,4 @@
-// Known bugs of copies in clients' memory, and of the scans that fill them.
+// Mutants of the SDK's client-side cache (`kv.copy()`) and of the scans that fill it.
 
 import type { Mutant } from "../types.ts";
 

@@ -1,4 +1,4 @@
-// Known bugs of the data model: conditions, transactions, expiry, scans, watches, sessions.
+// Mutants of the data model: conditions, transactions, expiry, scans, watches and sessions.
 
 import type { Mutant } from "../types.ts";
 

@@ -1,4 +1,4 @@
-// Known bugs of elections: who may vote, what must be durable before a vote, whose votes count.
+// Mutants of Raft elections: vote eligibility, vote durability and vote counting.
 
 import type { Mutant } from "../types.ts";
 

@@ -1,4 +1,4 @@
-// Known bugs of leases, of the time that they are measured in, and of ranges that are cleared in steps.
+// Mutants of leases, steady time and incremental range deletion.
 
 import type { Mutant } from "../types.ts";
 

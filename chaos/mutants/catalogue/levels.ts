@@ -1,4 +1,4 @@
-// Known bugs of feature levels, and of the log entries that the changes of many requests share.
+// Mutants of feature levels and of batched log entries.
 
 import type { Mutant } from "../types.ts";
 

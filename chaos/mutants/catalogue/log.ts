@@ -1,8 +1,8 @@
-// Known bugs of the replicated log: matching, truncation, acknowledgement, commit.
+// Mutants of Raft log replication: matching, truncation, acknowledgement and commit.
 //
-// `commit-beyond-last-new-entry` sits where the heartbeat caps the commit index. On the append path the cap
-// guards against a message that ends before the follower's divergent entries; here a leader's first append
-// of its term carries an entry of that term in their place, so that only an append cut at 1 MiB could show it.
+// `commit-beyond-last-new-entry` removes the commit index cap from heartbeats, not from appends. A
+// leader's first append in a term overwrites a follower's divergent entries, so the cap on appends
+// matters only if that append is split at 1 MiB.
 
 import type { Mutant } from "../types.ts";
 

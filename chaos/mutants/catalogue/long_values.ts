@@ -1,4 +1,4 @@
-// Known bugs of values whose items stand beside their records.
+// Mutants of large collections, whose items are stored outside their records.
 
 import { killedBy, type Mutant } from "../types.ts";
 

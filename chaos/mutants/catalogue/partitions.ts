@@ -1,4 +1,4 @@
-// Known bugs of the partition map, of moves, of sleeping groups and of gossip.
+// Mutants of the cluster map, replica moves, quiescence and gossip.
 
 import type { Mutant } from "../types.ts";
 

@@ -1,4 +1,4 @@
-// Known bugs of linearizable reads.
+// Mutants of linearizable reads (ReadIndex).
 
 import type { Mutant } from "../types.ts";
 

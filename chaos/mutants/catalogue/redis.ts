@@ -1,4 +1,4 @@
-// Known bugs of the door for clients of Redis.
+// Mutants of the Redis frontend.
 
 import { killedBy, type Mutant } from "../types.ts";
 

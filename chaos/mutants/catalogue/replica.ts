@@ -1,4 +1,5 @@
-// Known bugs of what drives a group: proposals and their outcomes, applying, deduplication.
+// Mutants of the replica layer that drives Raft: proposals, their outcomes, apply and
+// deduplication.
 
 import type { Mutant } from "../types.ts";
 

@@ -1,4 +1,4 @@
-// Known bugs of snapshots: what is in them, when they count, how they replace a state.
+// Mutants of snapshots: their contents, their durability and their installation.
 
 import type { Mutant } from "../types.ts";
 
@@ -7,7 +7,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     name: "page-freed-under-a-clone",
     breaks: "a snapshot equals the replay of the log",
     seenIn: "use after free: memory given back while a reader still looks at it",
-    // Pages rest while the history names them, which is longer than a simulated run.
+    // The simulator cannot show this bug: the watch history pins pages for longer than a run lasts.
     recipe: "deno test -A test/store/records_test.ts",
     file: "src/store/records/record_heap.ts",
     target: "if (moment > page.begun) return true;",

@@ -1,4 +1,4 @@
-// Known bugs of what spans several partitions.
+// Mutants of cross-partition operations: two-phase commit, validated reads and consistent cuts.
 
 import type { Mutant } from "../types.ts";
 

@@ -1,4 +1,4 @@
-// Known bugs of the write-ahead log: what is durable when, and what recovery makes of what it finds.
+// Mutants of the write-ahead log: durability and crash recovery.
 
 import type { Mutant } from "../types.ts";
 

@@ -1,4 +1,5 @@
-// Known bugs of what operators go by when they stop nodes or replace disks.
+// Mutants of maintenance operations: the safe-to-stop check, disaster recovery and history
+// trimming.
 
 import type { Mutant } from "../types.ts";
 

@@ -11,8 +11,8 @@ const access = killedBy("test/http/access/access_test.ts");
 export const CALL_MUTANTS: readonly Mutant[] = [
   {
     name: "lost-line-called-undone",
-    breaks: "a write that may have taken effect is of unknown outcome",
-    seenIn: "taking what has no answer for what was never sent",
+    breaks: "a write that may have taken effect is reported as unknown",
+    seenIn: "treating a request without a response as never sent",
     recipe: sdk("deadline"),
     file: "src/client/calls/gather.ts",
     target: "const isUnsent = this.line === undefined && ",
@@ -21,7 +21,7 @@ export const CALL_MUTANTS: readonly Mutant[] = [
   {
     name: "retry-under-another-place",
     breaks: "a retried write takes effect once",
-    seenIn: "places in the session given to lines instead of writes",
+    seenIn: "assigning session sequence numbers per batch instead of per write",
     recipe: sdk("lost"),
     file: "src/client/calls/sender.ts",
     target: "const place = ticket && session.place(ticket);",
@@ -30,8 +30,8 @@ export const CALL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "retry-by-the-newest-map",
-    breaks: "a retry is the same request, whatever the cluster has learnt meanwhile",
-    seenIn: "a write that was done while the level was raised, and 422 for its retry",
+    breaks: "a retry is the same request, even if the cluster map has changed",
+    seenIn: "a write applied during a feature level raise, whose retry gets 422",
     recipe: sdk("now"),
     file: "src/client/calls/caller.ts",
     target: "      isQuick,\n",
@@ -43,8 +43,8 @@ export const CALL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "open-writes-acknowledged",
-    breaks: "at most once",
-    seenIn: "a client that acknowledges all that it has sent before",
+    breaks: "a write takes effect at most once",
+    seenIn: "a client that acknowledges all earlier sequence numbers, even those in flight",
     recipe: parts("acknowledges"),
     file: "src/client/calls/session.ts",
     target: "return [sequence, acknowledged - 1];",
@@ -52,8 +52,8 @@ export const CALL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "doubt-forgotten",
-    breaks: "a call is of unknown outcome if any of its attempts was",
-    seenIn: "a write that was done and is called undone",
+    breaks: "a call's outcome is unknown if that of any attempt was",
+    seenIn: "an applied write reported as not applied",
     recipe: calls("connection"),
     file: "src/client/calls/caller.ts",
     target: "if (isWrite(request) && !isUnsent) call.outcome.recordEffect();",
@@ -61,8 +61,8 @@ export const CALL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "answers-by-their-order",
-    breaks: "a call gets its own answer",
-    seenIn: "answers that leave as they are decided",
+    breaks: "each call receives its own response",
+    seenIn: "matching responses by position although they are sent in completion order",
     recipe: sdk("neither"),
     file: "src/client/calls/gather.ts",
     target: "const parts = answers[i] as AnswerParts;",
@@ -70,8 +70,8 @@ export const CALL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "fingerprint-of-the-way",
-    breaks: "a retry is the same request, whichever way it takes",
-    seenIn: "a write that was done, and 422 for its retry",
+    breaks: "a retry is the same request, whether or not it is batched",
+    seenIn: "an applied write whose retry gets 422",
     recipe: http("remembered"),
     file: "src/http/calls/key_call.ts",
     target: "quickFingerprint(digest, putIdentity(command), command.value)",
@@ -80,8 +80,8 @@ export const CALL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "lines-before-their-level",
-    breaks: "a node that takes no lines, or other fingerprints, gets none",
-    seenIn: "a retry at a node of the release before, which can't tell it from another request",
+    breaks: "batches and new fingerprints are sent only when every node supports them",
+    seenIn: "a retry sent to an older node, which cannot recognize it",
     recipe: sdk("everywhere"),
     file: "src/client/calls/routing.ts",
     target: "return this.#level >= Level.Calls;",
@@ -89,8 +89,8 @@ export const CALL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "line-for-all-roles",
-    breaks: "a token allows what its roles and prefixes say, whatever a call travels with",
-    seenIn: "a door that admits the line, not its calls",
+    breaks: "a token's roles and prefixes apply to each call in a batch",
+    seenIn: "authorizing the batch instead of its calls",
     recipe: access("travel"),
     file: "src/http/access/access_control.ts",
     target: "{ principal, scope, isFree, countMalformed, address }",
@@ -98,8 +98,8 @@ export const CALL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "line-counted-once",
-    breaks: "a token's rate counts each call",
-    seenIn: "a door that admits the line, not its calls",
+    breaks: "a token's rate limit counts each call",
+    seenIn: "rate-limiting the batch instead of its calls",
     recipe: access("travel"),
     file: "src/http/access/access_control.ts",
     target: "isUncounted(principal)",
@@ -107,7 +107,7 @@ export const CALL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "token-of-the-first-line",
-    breaks: "a token that is withdrawn allows nothing more",
+    breaks: "a revoked token authorizes no further calls",
     seenIn: "a request that stays open for days",
     recipe: access("stays"),
     file: "src/http/access/access_control.ts",
@@ -118,8 +118,8 @@ export const CALL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "abort-ends-the-line",
-    breaks: "an abort ends its own call",
-    seenIn: "one signal for the request that carries a line",
+    breaks: "aborting a call affects only that call",
+    seenIn: "one abort signal for the request that carries a batch",
     recipe: sdk("deadline"),
     file: "src/client/calls/gather.ts",
     target: "if (--this.#open > 0) return;",
@@ -129,8 +129,8 @@ export const CALL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "line-answered-whole",
-    breaks: "decided answers wait for no slow one",
-    seenIn: "lines that are answered at once",
+    breaks: "completed calls do not wait for slow calls in their batch",
+    seenIn: "responding to a batch only when all its calls have completed",
     recipe: http("decided"),
     file: "src/http/calls/line.ts",
     target: "if (this.#timer !== undefined) return;",

@@ -5,8 +5,8 @@ import type { Mutant } from "../types.ts";
 export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: "spent-sessions-forgotten-at-once",
-    breaks: "at most once",
-    seenIn: "a late copy of a write whose client has gone on",
+    breaks: "a write takes effect at most once",
+    seenIn: "a delayed duplicate of a write that its client has already acknowledged",
     recipe: "deno test -A test/store/rules_test.ts",
     file: "src/store/dedupe.ts",
     target: "session.lastUsedMs + IDEMPOTENCY_SPENT_MS_MIN > timeMs",
@@ -14,8 +14,8 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "watch-waits-for-room-in-an-ended-stream",
-    breaks: "a client that has gone harms nobody",
-    seenIn: "a race with a promise that is settled already",
+    breaks: "a disconnected client does not affect other clients",
+    seenIn: "racing against a promise that has already settled",
     recipe: "deno test -A --filter removes test/http/shared_watch_test.ts",
     file: "src/http/watch/shared_stream.ts",
     target: "if (await Promise.race([room, closed])) break;",
@@ -23,8 +23,8 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "lock-for-the-dead",
-    breaks: "a client that died while it waited for a lock never becomes its holder",
-    seenIn: "a place in line that outlives the request which waits for it",
+    breaks: "a client that disconnected while waiting for a lock never acquires it",
+    seenIn: "a wait queue entry that outlives its request",
     recipe: "deno test -A --filter place test/http/coordination_test.ts",
     file: "src/http/coordination/lines.ts",
     target: "if (!isRevoked && !client?.signal.aborted) return turn;",

@@ -11,7 +11,7 @@ export const CONFIGURATION_MUTANTS: readonly Mutant[] = [
   {
     name: "configuration-used-on-append",
     breaks: "a configuration takes effect when it is applied",
-    seenIn: "etcd-raft against Raft §6: the two rules must not be mixed",
+    seenIn: "mixing etcd-raft's rule (on apply) with that of Raft §6 (on append)",
     file: "src/raft/node.ts",
     target: `    return refusal !== null && result.kind === "appended"`,
     replacement: `    if (refusal === null && result.kind === "appended") {
@@ -40,7 +40,7 @@ export const CONFIGURATION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "campaigns-before-its-state-is-whole",
-    breaks: "no campaign without the state",
+    breaks: "a replica does not campaign until its state is loaded",
     seenIn: "a replica with a damaged snapshot may vote, but neither campaigns nor serves",
     theme: "late-snapshots",
     file: "src/replica/replica.ts",
@@ -66,7 +66,7 @@ export const CONFIGURATION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "joint-commit-by-the-new-majority-alone",
-    breaks: "configurations overlap",
+    breaks: "quorums of successive configurations overlap",
     seenIn: "Raft §6",
     theme: "moves-under-elections",
     file: "src/raft/tracker.ts",
@@ -75,7 +75,7 @@ export const CONFIGURATION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "joint-vote-by-the-new-majority-alone",
-    breaks: "configurations overlap",
+    breaks: "quorums of successive configurations overlap",
     seenIn: "Raft §6",
     theme: "moves-under-elections",
     file: "src/raft/quorum.ts",

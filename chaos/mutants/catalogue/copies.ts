@@ -2,15 +2,15 @@
 
 import type { Mutant } from "../types.ts";
 
-const EQUAL = "a copy is the store at the indexes that its last poll named";
-const FRESH = "no answer of a copy is older than it says";
+const EQUAL = "a cache equals the store at the indexes of its last poll";
+const FRESH = "a cached result is no older than its reported age";
 const theme = "copies-in-memory";
 
 export const COPY_MUTANTS: readonly Mutant[] = [
   {
     name: "poll-ends-within-an-entry",
     breaks: EQUAL,
-    seenIn: "half a transaction in a copy",
+    seenIn: "a partly applied transaction in a cache",
     theme,
     file: "src/http/watch/watch_poll.ts",
     target: "if (event.revision > this.#until) break;",
@@ -19,7 +19,7 @@ export const COPY_MUTANTS: readonly Mutant[] = [
   {
     name: "copy-takes-half-an-answer",
     breaks: EQUAL,
-    seenIn: "a connection that breaks while a poll is answered",
+    seenIn: "a connection that breaks during a poll response",
     theme,
     file: "src/client/changes.ts",
     target: 'if (end?.event !== "end" || end.id === undefined) throw cutShort(end);',
@@ -40,7 +40,7 @@ export const COPY_MUTANTS: readonly Mutant[] = [
   {
     name: "age-by-the-monotonic-clock",
     breaks: FRESH,
-    seenIn: "a machine that slept for an hour",
+    seenIn: "a machine that was suspended for an hour",
     recipe: "deno test -A --filter clock test/client/copies_test.ts",
     file: "src/client/copies/contents.ts",
     target: "return Math.max(this.#monotonicMs() - monotonicMs, this.#wallMs() - wallMs);",
@@ -49,7 +49,7 @@ export const COPY_MUTANTS: readonly Mutant[] = [
   {
     name: "age-from-the-answer-on",
     breaks: FRESH,
-    seenIn: "answers that were long on their way",
+    seenIn: "responses that were delayed in transit",
     recipe: "deno test -A --filter age test/client/copies_test.ts",
     file: "src/client/copies/copy.ts",
     target: "contents.known.set(Number(partition), { appliedIndex, since });",
@@ -66,7 +66,7 @@ export const COPY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "copy-lacks-what-its-client-wrote",
-    breaks: "a client sees its own writes",
+    breaks: "a client reads its own writes",
     recipe: "deno test -A --filter follows test/client/copies_test.ts",
     file: "src/client/copies/copy.ts",
     target: "if (known.appliedIndex < this.#parts.caller.appliedAt(partition)) return false;",
@@ -74,8 +74,8 @@ export const COPY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "copied-keys-outlive-their-end",
-    breaks: "what has expired is absent",
-    seenIn: "a lock that looks held, or free, when it is not",
+    breaks: "an expired key is absent",
+    seenIn: "a lock that wrongly appears held or free",
     recipe: "deno test -A --filter age test/client/copies_test.ts",
     file: "src/client/copies/contents.ts",
     target: "if (leftMs !== undefined && leftMs <= 0) return undefined;",
@@ -84,7 +84,7 @@ export const COPY_MUTANTS: readonly Mutant[] = [
   {
     name: "copy-keeps-what-has-changed-since",
     breaks: EQUAL,
-    seenIn: "an answer that comes after the poll that told of the change",
+    seenIn: "a read response that arrives after the poll that reported the change",
     recipe: "deno test -A --filter meanwhile test/client/copies_test.ts",
     file: "src/client/copies/copy.ts",
     target: "if (known === undefined || appliedIndex < known.appliedIndex) return;",
@@ -92,7 +92,7 @@ export const COPY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "copy-is-empty-while-it-is-made-anew",
-    breaks: "a copy answers reads without a bound, whatever becomes of the link",
+    breaks: "a cache serves reads without a staleness bound even while disconnected",
     recipe: "deno test -A --filter contents test/client/copies_test.ts",
     file: "src/client/copies/copy.ts",
     target: "this.#contents = await this.#fill(signal);",
@@ -101,7 +101,7 @@ export const COPY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "joint-page-of-a-leader-that-may-be-deposed",
-    breaks: "a read sees all that was committed before it began",
+    breaks: "a read sees every write committed before it started",
     recipe: "deno test -A --filter front test/node/joint_pages_test.ts",
     file: "src/node/routing/joint_pages.ts",
     target: 'if (outcome === "ready") ready.push(one);',
@@ -109,7 +109,7 @@ export const COPY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "joint-page-ends-at-a-locked-key-for-good",
-    breaks: "a scan shows every key that is there throughout",
+    breaks: "a scan returns every key that exists throughout",
     recipe: "deno test -A test/node/joint_pages_test.ts",
     file: "src/store/joint_page.ts",
     target: "const isWhole = head === undefined && locked === undefined;",

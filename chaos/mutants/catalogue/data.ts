@@ -5,8 +5,8 @@ import type { Mutant } from "../types.ts";
 export const DATA_MUTANTS: readonly Mutant[] = [
   {
     name: "failed-transaction-half-applied",
-    breaks: "all or nothing",
-    seenIn: "Deno's file backend of KV: a sum that fails leaves the sets before it",
+    breaks: "transactions are atomic",
+    seenIn: "Deno KV's file backend: a failed sum leaves the preceding sets applied",
     file: "src/store/commands/run_txn.ts",
     target: 'return nothing({ kind: "txn-failed", operation: i, error: one.error });',
     replacement: `return {
@@ -16,15 +16,15 @@ export const DATA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "replayed-value-called-absent",
-    breaks: "a replay answers what the first attempt did",
-    seenIn: "tables of outcomes that keep no values, and answer null instead",
+    breaks: "a replayed response matches the original",
+    seenIn: "idempotency tables that store no values and return null instead",
     file: "src/store/commands/kept.ts",
     target: "const held = heldWithoutRecord(record.revision);",
     replacement: "const held = heldWithoutRecord(0);",
   },
   {
     name: "expiry-by-local-clock",
-    breaks: "nothing expires early",
+    breaks: "no key expires early",
     seenIn: "stores that expire keys by each server's own clock",
     file: "src/node/hosting/data_partition.ts",
     target: "      record: this.#store.read(key),",
@@ -34,8 +34,8 @@ export const DATA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "time-stands-still-without-a-leader",
-    breaks: "nothing stays long after its time",
-    seenIn: "etcd: a new leader begins every lease anew",
+    breaks: "no key outlives its TTL for long",
+    seenIn: "etcd: a new leader renews every lease",
     recipe: "deno test -A test/replica/partition_clock_test.ts",
     file: "src/replica/partition_clock.ts",
     target: "const lowestMs = Math.min(...quorumWallMs);",
@@ -43,8 +43,8 @@ export const DATA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "key-resurrected-by-slow-leader",
-    breaks: "what has expired never comes back",
-    seenIn: "etcd before lease checkpoints: leases that a new leader prolongs",
+    breaks: "an expired key never reappears",
+    seenIn: "etcd before lease checkpoints: a new leader extends leases",
     theme: "short-lives",
     file: "src/store/store.ts",
     target:
@@ -55,15 +55,15 @@ export const DATA_MUTANTS: readonly Mutant[] = [
   {
     name: "partition-time-lost-in-snapshot",
     breaks: "equal state at equal index",
-    seenIn: "a clock that is state, but not in the state's image",
+    seenIn: "a replicated clock that is missing from the snapshot",
     file: "src/store/store.ts",
     target: "    this.#timeMs = state.timeMs;\n",
     replacement: "",
   },
   {
     name: "watch-gap-on-resume",
-    breaks: "a watch tells of every change once",
-    seenIn: "a watch that goes on from the present instead of its cursor",
+    breaks: "a watch delivers every change exactly once",
+    seenIn: "a watch that resumes from the present instead of from its cursor",
     file: "src/http/watch/watch_route.ts",
     target: "return kept.ok ? start : kept;",
     replacement:
@@ -71,8 +71,8 @@ export const DATA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "watch-gap-within-a-batch",
-    breaks: "a watch tells of every change once",
-    seenIn: "a cursor that is stored before what it stands for was sent",
+    breaks: "a watch delivers every change exactly once",
+    seenIn: "a cursor that advances before its events are sent",
     file: "src/http/watch/watch_session.ts",
     target: `        const { revision, subIndex } = event;
         this.#positions[index] = { partition, position: { revision, subIndex } };`,
@@ -80,7 +80,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "watch-duplicate",
-    breaks: "a watch tells of every change once",
+    breaks: "a watch delivers every change exactly once",
     seenIn: "an inclusive bound where an exclusive one is meant",
     file: "src/store/history.ts",
     target: "this.#subIndexOf(middle) > subIndex",
@@ -88,8 +88,8 @@ export const DATA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "watch-events-lost-at-a-change-of-source",
-    breaks: "a watch tells of every change once",
-    seenIn: "a replica that lags is taken to be as far as the watcher was elsewhere",
+    breaks: "a watch delivers every change exactly once",
+    seenIn: "assuming that a lagging replica has reached the watcher's position",
     file: "src/node/routing/watch_source.ts",
     target: "this.#read(isNew ? from : position, from !== undefined));",
     replacement:
@@ -98,7 +98,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
   {
     name: "scan-page-lost-on-leader-change",
     breaks: "a key present throughout appears exactly once",
-    seenIn: "a shard that can't be reached is taken for an empty one",
+    seenIn: "treating an unreachable shard as empty",
     file: "src/http/scan/scan_merge.ts",
     target: "return failure;",
     replacement: 'if (failure.code !== "no-leader") return failure;',
@@ -114,7 +114,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
   {
     name: "txn-applied-in-part",
     breaks: "transactions are serializable",
-    seenIn: "a transaction that ends at its first failing operation, without undoing the others",
+    seenIn: "a transaction that stops at its first failing operation without rolling back",
     file: "src/store/store.ts",
     target:
       "    const results = operations.map((operation) => this.#operate(operation, renderer));",
@@ -128,7 +128,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
   {
     name: "condition-against-stale-replica",
     breaks: "linearizable",
-    seenIn: "check and set apart, the check on whichever replica was asked",
+    seenIn: "a non-atomic check-and-set that checks on whichever replica got the request",
     file: "src/node/api_service.ts",
     target:
       "    return this.#writeTo(this.#parts.topology.partitionOf(key), command, idempotency, options);",
@@ -142,23 +142,22 @@ export const DATA_MUTANTS: readonly Mutant[] = [
   {
     name: "retry-without-idempotency",
     breaks: "a write takes effect at most once",
-    seenIn: "Jepsen, jetcd 2024: a client library that repeats writes of unknown outcome",
+    seenIn: "Jepsen, jetcd 2024: a client library that retries writes of unknown outcome",
     file: "src/node/routing/router.ts",
     target: "          if (!operation.repeatable) return answer;\n",
     replacement: "          if (!operation.changes) return answer;\n",
   },
   {
     name: "stale-read-older-than-promised",
-    breaks: "no older than promised",
-    seenIn:
-      "a bound on staleness that is measured by when the leader was asked, not by what was applied",
+    breaks: "a stale read stays within its staleness bound",
+    seenIn: "measuring staleness from the leader's response instead of from the applied index",
     file: "src/node/routing/freshness.ts",
     target: "this.#awaited[0].index <= applied",
     replacement: "this.#awaited[0].index <= applied + 1000",
   },
   {
     name: "session-runs-backwards",
-    breaks: "sessions never run backwards",
+    breaks: "reads within a session are monotonic",
     seenIn: "Terry et al., Session Guarantees for Weakly Consistent Replicated Data, 1994",
     file: "src/node/routing/stale_reads.ts",
     target: "replica.appliedIndex < bounds.minApplied",

@@ -22,7 +22,7 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
   {
     name: "duplicate-vote-counted",
     breaks: "one leader per term",
-    seenIn: "Raft §5.2; messages may come twice",
+    seenIn: "Raft §5.2; messages can be duplicated",
     theme: "late-elections",
     file: "src/raft/tracker.ts",
     target: "if (!this.#votes.has(id)) this.#votes.set(id, granted);",
@@ -35,14 +35,14 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
   {
     name: "pre-vote-counted-as-vote",
     breaks: "one leader per term",
-    seenIn: "Raft dissertation §9.6: a pre-vote binds no voter",
+    seenIn: "Raft dissertation §9.6: a pre-vote is not binding",
     file: "src/raft/election.ts",
     target: "if (raft.role === Role.PreCandidate) countVote(raft, message);",
     replacement: "countVote(raft, message);",
   },
   {
     name: "vote-not-persisted",
-    breaks: "one vote a term, over restarts too",
+    breaks: "one vote per term, even across restarts",
     seenIn: "Raft figure 2, persistent state",
     file: "src/node/hosting/recovered_replica.ts",
     target: "hardState: { ...hardState, commit: Math.max(hardState.commit, effective) },",
@@ -51,8 +51,8 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "term-and-vote-written-apart",
-    breaks: "one vote a term, over restarts too",
-    seenIn: "Raft figure 2: both are updated before the answer",
+    breaks: "one vote per term, even across restarts",
+    seenIn: "Raft figure 2: both are persisted before responding",
     file: "src/replica/replica.ts",
     target: "return this.#options.log.append({ hardState, entries, snapshot: null }, deliver);",
     replacement: `const { log } = this.#options;
@@ -64,7 +64,7 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "term-lost-at-restart",
-    breaks: "the durable term never runs back",
+    breaks: "the durable term never decreases",
     seenIn: "Raft figure 2, persistent state",
     file: "src/node/hosting/recovered_replica.ts",
     target: "  const { hardState, configuration, lastIndex } = group;",
@@ -73,7 +73,7 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "answer-overtakes-the-log",
-    breaks: "what was acknowledged survives a power cut",
+    breaks: "acknowledged writes survive power loss",
     seenIn: "etcd-raft: log order against vote order under asynchronous storage writes",
     theme: "late-elections",
     file: "src/replica/replica.ts",
@@ -83,7 +83,7 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
   {
     name: "leads-before-its-own-vote-is-durable",
     breaks: "one leader per term",
-    seenIn: "etcd-raft: a candidate's own vote comes back to it as a message",
+    seenIn: "etcd-raft: a candidate receives its own vote as a message",
     theme: "late-elections",
     file: "src/raft/election.ts",
     target: "} else if (raft.tracker.hasVoted(raft.id)) {",
@@ -91,7 +91,7 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "damaged-replica-that-votes",
-    breaks: "what was acknowledged survives",
+    breaks: "acknowledged writes survive",
     seenIn: "Alagappan et al., Protocol-Aware Recovery for Consensus-Based Storage, FAST '18",
     file: "src/node/hosting/replica_opener.ts",
     target: "if (damage !== null) {",

@@ -8,7 +8,7 @@ const CLEARINGS = "deno test -A test/store/clearings_test.ts";
 export const LEASE_MUTANTS: readonly Mutant[] = [
   {
     name: "lease-ended-by-a-clock-put-right",
-    breaks: "a lock has one holder, a retried write takes effect once",
+    breaks: "a lock has one holder, and a retried write takes effect once",
     seenIn: "leases measured by each leader's own wall clock",
     recipe: LEASES,
     file: "src/store/store.ts",
@@ -18,7 +18,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   {
     name: "steps-lost-in-snapshot",
     breaks: "equal state at equal index",
-    seenIn: "a sum that is state, but not in the state's image",
+    seenIn: "a replicated counter that is missing from the snapshot",
     recipe: LEASES,
     file: "src/store/image.ts",
     target: "this.#steps = { sumMs: reader.integer(), term: reader.integer() };",
@@ -26,8 +26,8 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "ended-lease-renewed",
-    breaks: "a lease that has ended is absent",
-    seenIn: "leases that live until they are reaped",
+    breaks: "an expired lease is absent",
+    seenIn: "leases that stay usable until they are reaped",
     recipe: LEASES,
     file: "src/store/store.ts",
     target: "const lease = this.#leases.ended(this.#steadyMs);",
@@ -35,8 +35,8 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "replaced-key-still-leased",
-    breaks: "a plain write belongs to no lease",
-    seenIn: "a lease's list of keys that only its own operations change",
+    breaks: "a plain write detaches its key from a lease",
+    seenIn: "a lease's key list that only lease operations update",
     recipe: LEASES,
     file: "src/store/store.ts",
     target: "this.#leases.detach(heap.pageOf(place).key(heap.offsetOf(place)));",
@@ -44,8 +44,8 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "clearing-takes-later-writes",
-    breaks: "a clearing removes what was there before it",
-    seenIn: "deleting page by page whatever a scan finds",
+    breaks: "a range deletion removes only keys written before it",
+    seenIn: "deleting whatever a paginated scan finds",
     recipe: CLEARINGS,
     file: "src/store/clearings.ts",
     target: "if (record.revision < id && isLiveAt(record, timeMs)) doomed.push(last);",

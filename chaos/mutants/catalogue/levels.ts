@@ -5,24 +5,24 @@ import type { Mutant } from "../types.ts";
 export const LEVEL_MUTANTS: readonly Mutant[] = [
   {
     name: "level-raised-too-early",
-    breaks: "no node meets an entry that it does not know",
-    seenIn: "a cluster that goes by its newest member",
+    breaks: "no node receives an entry that it cannot decode",
+    seenIn: "a cluster that uses the feature level of its newest member",
     file: "src/node/cluster/level_keeper.ts",
     target: "common = Math.min(common, level);",
     replacement: "common = Math.max(common, level);",
   },
   {
     name: "entry-below-its-level",
-    breaks: "no entry stands below its level",
-    seenIn: "a program that writes what it knows as soon as it runs",
+    breaks: "an entry is logged only after its feature level is enabled",
+    seenIn: "a new version that writes new formats as soon as it starts",
     file: "src/node/hosting/proposer.ts",
     target: "const shares = this.#logLevel >= Level.SharedEntries && mayShare(envelope);",
     replacement: "const shares = this.#logLevel >= Level.First && mayShare(envelope);",
   },
   {
     name: "level-by-the-map",
-    breaks: "no entry stands below its level",
-    seenIn: "a gate that looks at the cluster, not at the partition's own log",
+    breaks: "an entry is logged only after its feature level is enabled",
+    seenIn: "a feature gate that checks the cluster map instead of the partition's log",
     file: "src/node/hosting/proposer.ts",
     target:
       "return term === this.#replica.term ? Math.max(level, this.#store.level) : this.#store.level;",
@@ -31,7 +31,7 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
   {
     name: "apply-by-who-waits",
     breaks: "equal state at equal index",
-    seenIn: "work that is left out where no client waits for its result",
+    seenIn: "skipping work when no client is waiting for the result",
     file: "src/store/store.ts",
     target: "        const applied = this.#applyOne(index, decodeEnvelope(change.envelope));",
     replacement: `        if (!wanted && change.envelope[2] !== 0) change.envelope[2] = 0;
@@ -39,8 +39,8 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "key-twice-in-an-entry",
-    breaks: "an entry names a key at most once",
-    seenIn: "a prototype of entries of many changes",
+    breaks: "an entry contains each key at most once",
+    seenIn: "a prototype of batched entries",
     file: "src/store/entries/shared_entry.ts",
     target: "if (this.#hashes[slot] === hash) return false;",
     replacement: "if (this.#hashes[slot] === hash) return true;",
@@ -48,7 +48,7 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
   {
     name: "waiter-settled-for-another-change",
     breaks: "linearizable",
-    seenIn: "results that are handed out in the wrong order",
+    seenIn: "results delivered to the wrong waiters",
     file: "src/replica/proposals.ts",
     target: "      place += count;\n",
     replacement: "",

@@ -26,7 +26,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "truncation-on-a-matching-prefix",
-    breaks: "an acknowledged entry stays",
+    breaks: "an acknowledged entry is not truncated",
     seenIn: "Raft figure 2, AppendEntries step 3; Students' Guide to Raft, on delayed messages",
     theme: "late-elections",
     file: "src/raft/log.ts",

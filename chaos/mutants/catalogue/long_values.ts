@@ -7,8 +7,8 @@ const longValues = killedBy("test/store/long/long_values_test.ts");
 export const LONG_VALUE_MUTANTS: readonly Mutant[] = [
   {
     name: "items-outlive-their-key",
-    breaks: "a key that was deleted holds nothing when it comes back",
-    seenIn: "Kvrocks: sub-keys of a structure that are left to a compaction",
+    breaks: "a deleted key is empty when it is recreated",
+    seenIn: "Kvrocks: sub-keys of a collection that are left for compaction to remove",
     recipe: longValues("arrays"),
     file: "src/store/records/records.ts",
     target: "    if (isLongAt(page.bytes, page.valueAt(at))) this.#long.delete(page.key(at));",
@@ -16,8 +16,8 @@ export const LONG_VALUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "copies-see-later-items",
-    breaks: "a snapshot holds what was there at its index",
-    seenIn: "copy-on-write trees that keep writing to nodes which a copy has",
+    breaks: "a snapshot contains the state at its index",
+    seenIn: "copy-on-write trees that modify nodes shared with a clone",
     recipe: longValues("arrays"),
     file: "src/store/long/long_values.ts",
     target: "    this.#moment = nextMoment();\n    return copy;",
@@ -25,8 +25,8 @@ export const LONG_VALUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "edits-of-a-failed-transaction-stay",
-    breaks: "a transaction is done whole or not at all",
-    seenIn: "operations that change the state while the transaction is still being tried",
+    breaks: "transactions are atomic",
+    seenIn: "operations that modify the state before the transaction commits",
     recipe: longValues("arrays"),
     file: "src/store/commands/overlay.ts",
     target: "    if (!lists.take(edits)) return undefined;",
@@ -36,8 +36,8 @@ export const LONG_VALUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "edits-beyond-the-end",
-    breaks: "nothing that a client sends ends the replicas",
-    seenIn: "places that are trusted because a leader has computed them",
+    breaks: "no client input can crash the replicas",
+    seenIn: "positions that are trusted because the leader computed them",
     recipe: longValues("fit"),
     file: "src/store/long/edits.ts",
     target: "        : place + removed <= size;",
@@ -45,8 +45,8 @@ export const LONG_VALUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "edits-of-changed-values",
-    breaks: "an edit changes the items that its writer has looked at",
-    seenIn: "places in a list that others have changed since",
+    breaks: "an edit applies to the items that its writer read",
+    seenIn: "positions in a list that has since been modified",
     recipe: longValues("encoded"),
     file: "src/store/commands/txn_codec.ts",
     target: "edited.some(({ key }) => !compared?.has(key)) ||",
@@ -55,7 +55,7 @@ export const LONG_VALUE_MUTANTS: readonly Mutant[] = [
   {
     name: "two-places-for-zero",
     breaks: "a member is found by its score",
-    seenIn: "orders of bytes in which 0 and -0 are two numbers",
+    seenIn: "byte encodings in which 0 and -0 differ",
     recipe: longValues("scores"),
     file: "src/store/long/draft.ts",
     target: "value === 0 ? 0 : value",

@@ -33,7 +33,7 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
   {
     name: "replica-id-reused-after-wipe",
     breaks: "a wiped node is a new node",
-    seenIn: "a server that lost its disk and comes back as itself: its vote and its log are gone",
+    seenIn: "a server that rejoins under its old identity after losing its vote and log",
     file: "src/run.ts",
     target: "    random,\n    log,\n    process,",
     replacement: `    random: {
@@ -49,8 +49,8 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "two-moves-on-one-partition",
-    breaks: "map and configurations agree",
-    seenIn: "two operators, or an operator and the balancer, at the same shard",
+    breaks: "the cluster map and the Raft configurations agree",
+    seenIn: "two operators, or an operator and the rebalancer, moving the same shard",
     file: "src/partition/apply_moves.ts",
     target: `return refused(
       "move-in-progress",
@@ -60,8 +60,8 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "move-resumed-twice",
-    breaks: "map and configurations agree",
-    seenIn: "any workflow whose steps are repeated but not idempotent",
+    breaks: "the cluster map and the Raft configurations agree",
+    seenIn: "any workflow whose steps are retried but not idempotent",
     file: "src/partition/apply_moves.ts",
     target: `  if (entry.move !== undefined) {
     if (isSameMove(entry, entry.move, command)) return UNCHANGED;`,
@@ -69,8 +69,8 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "removal-recorded-in-the-joint-configuration",
-    breaks: "map and configurations agree",
-    seenIn: "Raft §6: the old majority rules until the new configuration is committed",
+    breaks: "the cluster map and the Raft configurations agree",
+    seenIn: "Raft §6: the old majority is required until the new configuration is committed",
     file: "src/partition/intent.ts",
     target: `    return conf.autoLeave ? wait("the group is leaving a joint configuration") : {
       kind: "leaveJoint",
@@ -82,8 +82,7 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     name: "quiesced-group-with-dead-leader",
     theme: "sleeping-groups",
     breaks: "a lost leader is replaced",
-    seenIn:
-      "CockroachDB's quiesced ranges, whose leaders are watched by node liveness for this reason",
+    seenIn: "CockroachDB's quiesced ranges, which rely on node liveness for this reason",
     file: "src/node/hosting/peer_news.ts",
     target: 'if (hosted === undefined || hosted.kind === "damaged") continue;',
     replacement:
@@ -91,7 +90,7 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "gossip-overrules-meta",
-    breaks: "map and configurations agree",
+    breaks: "the cluster map and the Raft configurations agree",
     seenIn:
       "Cassandra before transactional metadata: gossip lets nodes disagree about who owns what",
     file: "src/node/cluster/group_steps.ts",
@@ -118,8 +117,8 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "message-for-another-replica-taken",
-    breaks: "a replica takes its own messages only",
-    seenIn: "messages to a peer that was destroyed and created anew on the same node",
+    breaks: "a replica accepts only messages addressed to it",
+    seenIn: "messages to a peer that was destroyed and recreated on the same node",
     file: "src/node/hosting/hosting.ts",
     target: "    if (message.to !== hosted.replicaId) return;\n",
     replacement: "    if (message.to !== hosted.replicaId) {\n" +

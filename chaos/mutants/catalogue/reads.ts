@@ -2,7 +2,7 @@
 
 import type { Mutant } from "../types.ts";
 
-const BREAKS = "a read sees all that was committed before it began";
+const BREAKS = "a read sees every write committed before it started";
 
 export const READ_MUTANTS: readonly Mutant[] = [
   {
@@ -34,7 +34,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: "read-index-answer-matched-to-a-retried-request",
     breaks: BREAKS,
-    seenIn: "etcd's server: an answer counts only under the id of the request that it answers",
+    seenIn: "etcd's server: a ReadIndex response is valid only for its own request ID",
     theme: "slow-handover",
     file: "src/replica/reads.ts",
     target: "const context = this.#nextContext++;",
@@ -52,7 +52,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: "read-joins-a-round-already-sent",
     breaks: BREAKS,
-    seenIn: "Raft dissertation §6.4: a round vouches for what came before it",
+    seenIn: "Raft dissertation §6.4: a heartbeat round covers only reads that preceded it",
     theme: "slow-handover",
     file: "src/replica/reads.ts",
     target: "else this.#queue.push({ deadlineMs, settle });",

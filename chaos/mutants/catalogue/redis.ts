@@ -7,8 +7,8 @@ const together = killedBy("test/redis/together_test.ts");
 export const REDIS_MUTANTS: readonly Mutant[] = [
   {
     name: "group-tried-again-while-its-fate-is-unknown",
-    breaks: "a command is carried out at most once",
-    seenIn: "optimistic transactions that are repeated after any error",
+    breaks: "a command is executed at most once",
+    seenIn: "optimistic transactions that are retried after any error",
     recipe: together("fate"),
     file: "src/redis/execution/read_then_write.ts",
     target: "      if (!outcome.ok) return { count: replies.length, failure: outcome };",
@@ -17,7 +17,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "nothing-found-by-a-replaced-leader",
-    breaks: "a read sees all that was committed before it began",
+    breaks: "a read sees every write committed before it started",
     seenIn: "Raft dissertation §6.4: reads that bypass the log",
     recipe: together("replaced"),
     file: "src/redis/execution/read_then_write.ts",
@@ -26,8 +26,8 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "members-that-left-are-found",
-    breaks: "a member that was removed is none",
-    seenIn: "indexes beside a structure that are cleaned later",
+    breaks: "a removed member is not found",
+    seenIn: "secondary indexes that are cleaned up lazily",
     recipe: "deno test -A --filter leaves test/redis/long_structures_test.ts",
     file: "src/redis/structures/long_collections.ts",
     target: "    return this.#isLeftover({ member, score }) ? undefined : score;",
@@ -35,8 +35,8 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "kept-structure-of-another-revision",
-    breaks: "a command sees what the key holds now",
-    seenIn: "caches that are looked up by key alone",
+    breaks: "a command sees the key's current value",
+    seenIn: "caches that are keyed without a version",
     recipe: "deno test -A --filter another test/redis/structures_test.ts",
     file: "src/redis/structures/kept_structures.ts",
     target: "kept.revision === revision && kept.kind === kind",
@@ -45,7 +45,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
   {
     name: "absent-taken-for-untouched",
     breaks: "EXEC does nothing if a watched key has changed",
-    seenIn: "compare-and-swap on values that come back (ABA)",
+    seenIn: "compare-and-swap on a value that changed and changed back (ABA)",
     recipe: "deno test -A test/redis/watch_test.ts",
     file: "src/store/store.ts",
     target: "      return this.get(key) === undefined && !this.#history.mayHavePut(key, revision);",

@@ -6,7 +6,7 @@ import type { Mutant } from "../types.ts";
 export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "waiter-keyed-by-index-alone",
-    breaks: "an answer is about its own entry",
+    breaks: "a response describes the entry that was proposed",
     seenIn: "Students' Guide to Raft, on indices that appear twice",
     theme: "stale-leader",
     file: "src/replica/proposals.ts",
@@ -15,7 +15,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "timeout-reported-as-not-applied",
-    breaks: "what was refused is never applied",
+    breaks: "a rejected write is never applied",
     seenIn: "Jepsen: an operation that timed out may still take effect",
     file: "src/replica/proposals.ts",
     target: 'kind: "unknown",\n        reason: "not committed within the deadline",',
@@ -24,8 +24,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "late-disk-waited-for",
-    breaks: "a write is answered once a majority's disks have it",
-    seenIn: "etcd-raft with asynchronous storage writes applies only what the own disk has",
+    breaks: "a write is acknowledged once it is durable on a majority",
+    seenIn: "etcd-raft with asynchronous storage writes applies only locally durable entries",
     file: "src/replica/core.ts",
     target: "appliesUnstable: true,",
     replacement: "appliesUnstable: false,",
@@ -42,7 +42,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "condition-evaluated-at-propose-time",
     breaks: "linearizable",
-    seenIn: "check and set apart: the classic lost update",
+    seenIn: "a non-atomic check-and-set: the classic lost update",
     file: "src/node/api_service.ts",
     target: "const packed = this.#compressor?.pack(command) ?? command;",
     replacement: `const led = this.#parts.hosting.data(partition)?.data;
@@ -57,8 +57,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "dedupe-keyed-by-node",
-    breaks: "at most once",
-    seenIn: "Raft dissertation §6.3: the client names the command, not who took it in",
+    breaks: "a write takes effect at most once",
+    seenIn: "Raft dissertation §6.3: the client identifies a command, not the receiving server",
     file: "src/node/api_service.ts",
     target: "          : { timeMs: 0, command: packed, idempotency },",
     replacement: `          : {

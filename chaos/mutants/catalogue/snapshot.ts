@@ -6,7 +6,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
   {
     name: "page-freed-under-a-clone",
     breaks: "a snapshot equals the replay of the log",
-    seenIn: "use after free: memory given back while a reader still looks at it",
+    seenIn: "use after free: memory is released while a reader still uses it",
     // The simulator cannot show this bug: the watch history pins pages for longer than a run lasts.
     recipe: "deno test -A test/store/records_test.ts",
     file: "src/store/records/record_heap.ts",
@@ -16,7 +16,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
   {
     name: "order-changed-under-a-clone",
     breaks: "a snapshot equals the replay of the log",
-    seenIn: "copy on write that forgets to copy",
+    seenIn: "copy-on-write that fails to copy",
     recipe: "deno test -A test/store/slot_order_test.ts",
     file: "src/store/records/slot_order.ts",
     target: "    this.#owned = copy.#owned.slice();\n",
@@ -25,7 +25,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
   {
     name: "key-compared-by-an-old-hint",
     breaks: "a key that exists is found",
-    seenIn: "prefixes of keys in an index that is not told when they stop being common",
+    seenIn: "prefix-compressed indexes that are not updated when the common prefix shrinks",
     recipe: "deno test -A test/store/slot_order_test.ts",
     file: "src/store/records/slot_order.ts",
     target: "      if (shared < leaf[SHARED]) this.#makeHints(leaf, shared);\n    }\n",
@@ -34,7 +34,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
   {
     name: "old-value-moved-by-the-cleaner",
     breaks: "equal state at equal index",
-    seenIn: "log-structured stores that move what was replaced meanwhile",
+    seenIn: "log-structured stores that relocate a record that was concurrently replaced",
     recipe: "deno test -A test/store/records_test.ts",
     file: "src/store/records/cleaner.ts",
     target: "this.#places.get(slot) === place",
@@ -58,7 +58,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "snapshot-installed-over-newer-state",
-    breaks: "commit and applied never run back",
+    breaks: "the commit and applied indexes never decrease",
     seenIn: "Raft figure 13, InstallSnapshot step 6; Jepsen, Redis-Raft 1b3fbf6",
     theme: "late-snapshots",
     file: "src/raft/follower.ts",
@@ -68,7 +68,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
   {
     name: "non-atomic-restore",
     breaks: "a snapshot equals the replay of the log",
-    seenIn: "etcd issue 13766: a state and the index it stands at were not written together",
+    seenIn: "etcd issue 13766: the state and its applied index were not written atomically",
     theme: "late-snapshots",
     file: "src/store/store.ts",
     target: "    this.#records = state.records;\n",

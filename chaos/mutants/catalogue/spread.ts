@@ -15,7 +15,7 @@ const STANDSTILL = "deno test -A test/node/standstill_test.ts";
 export const SPREAD_MUTANTS: readonly Mutant[] = [
   {
     name: "one-look-at-several-partitions",
-    breaks: "a read shows one moment",
+    breaks: "a multi-partition read is a consistent cut",
     recipe: LOOKS,
     file: "src/node/routing/two_looks.ts",
     target: "if (views.length < 2) return snapshotOf(views, keys.length);",
@@ -23,7 +23,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "key-came-and-went-unseen",
-    breaks: "a read shows one moment",
+    breaks: "a multi-partition read is a consistent cut",
     recipe: LOOKS,
     file: "src/store/store.ts",
     target: "if (revision === 0) missing.add(key);",
@@ -31,8 +31,8 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "second-look-blind-to-time",
-    breaks: "a read shows one moment",
-    seenIn: "a second look that goes by the history alone",
+    breaks: "a multi-partition read is a consistent cut",
+    seenIn: "validation that checks the history but not expiry",
     recipe: LOOKS,
     file: "src/store/store.ts",
     target: "if ((this.get(key)?.revision ?? 0) !== revision) return false;",
@@ -40,7 +40,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "promise-not-kept",
-    breaks: "what was said not to be applied is not",
+    breaks: "a transaction reported as not applied is never applied",
     recipe: VOTES,
     file: "src/store/spread/transactions.ts",
     target: "    this.promise(attempt);\n",
@@ -56,7 +56,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "failed-vote-forgotten",
-    breaks: "a client that was told of a failed comparison is not proved wrong later",
+    breaks: "a transaction reported as failing its comparison never commits later",
     recipe: VOTES,
     file: "src/store/store.ts",
     target: "this.#dedupe.remember(idempotency, index, result, steadyMs, this.#level);",
@@ -65,7 +65,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "locked-key-read",
-    breaks: "a transaction is seen whole or not at all",
+    breaks: "transactions become visible atomically",
     recipe: VOTES,
     file: "src/store/store.ts",
     target: "if (locks.isWriting(key)) return true;",
@@ -73,7 +73,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "locked-key-reaped",
-    breaks: "a commit rests on what its votes have seen",
+    breaks: "a commit applies to the state that was prepared",
     recipe: VOTES,
     file: "src/store/store.ts",
     target: ".filter((key) => !locks.has(key))",
@@ -81,7 +81,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "settled-at-another-time",
-    breaks: "a commit does what its votes have tried out",
+    breaks: "a commit has the effects that were computed at prepare time",
     recipe: VOTES,
     file: "src/store/store.ts",
     target: "    this.#timeMs = timeMs;\n    this.#level = level;",
@@ -89,8 +89,8 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "commit-compares-again",
-    breaks: "a transaction is done whole or not at all",
-    seenIn: "a watch history that is shortened between a vote and its commit",
+    breaks: "transactions are atomic",
+    seenIn: "a watch history that is trimmed between prepare and commit",
     recipe: BINDING,
     file: "src/store/store.ts",
     target: "const binds = isBinding(entry);\n    const now =",
@@ -98,7 +98,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "history-compared-in-old-prepare",
-    breaks: "a transaction is done whole or not at all",
+    breaks: "transactions are atomic",
     recipe: BALLOT,
     file: "src/node/hosting/ballot.ts",
     target: "if (unprotected.length === 0) return",
@@ -106,7 +106,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "retry-fails-beside-its-first-attempt",
-    breaks: "a client that was told of a failed comparison is not proved wrong later",
+    breaks: "a transaction reported as failing its comparison never commits later",
     recipe: BINDING,
     file: "src/store/store.ts",
     target: "if (shared.length > 0) return",
@@ -114,7 +114,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "own-veto-ignored",
-    breaks: "a transaction is done whole or not at all",
+    breaks: "transactions are atomic",
     recipe: COORDINATOR,
     file: "src/node/routing/finisher.ts",
     target: "const commits = decided ?? await",
@@ -122,7 +122,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "veto-taken-for-a-yes",
-    breaks: "a transaction is done whole or not at all",
+    breaks: "transactions are atomic",
     recipe: COORDINATOR,
     file: "src/store/spread/transactions.ts",
     target: 'prepared.veto === undefined ? "prepared" : "never"',
@@ -130,7 +130,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "silence-taken-for-a-refusal",
-    breaks: "a transaction is done whole or not at all",
+    breaks: "transactions are atomic",
     recipe: COORDINATOR,
     file: "src/node/routing/finisher.ts",
     target: 'return fates.every((fate) => fate?.kind === "prepared") ? true : undefined;',
@@ -138,7 +138,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "commit-forgotten-early",
-    breaks: "a transaction is done whole or not at all",
+    breaks: "transactions are atomic",
     recipe: COORDINATOR,
     file: "src/node/routing/finisher.ts",
     target: "if (!commits || settled.includes(undefined)) return;",
@@ -146,7 +146,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "acknowledged-by-votes",
-    breaks: "what is acknowledged shows everywhere",
+    breaks: "an acknowledged transaction is visible on all its partitions",
     recipe: COORDINATOR,
     file: "src/node/routing/coordinator.ts",
     target: "const leftMs = Math.max(0, deadlineMs - clock.monotonicMs());",
@@ -154,8 +154,8 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "nothing-to-settle-without-an-entry",
-    breaks: "a transaction is done whole or not at all",
-    seenIn: "a leader that others have replaced, and does not know it",
+    breaks: "transactions are atomic",
+    seenIn: "a deposed leader that does not know it",
     recipe: PARTITION,
     file: "src/node/hosting/data_partition.ts",
     target:
@@ -170,7 +170,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "new-leader-blind-to-locks",
-    breaks: "what a client sent together keeps its order",
+    breaks: "pipelined requests keep their order",
     recipe: PARTITION,
     file: "src/node/hosting/lock_gate.ts",
     target: "return appliedTerm === term ||",
@@ -178,7 +178,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "no-room-to-settle",
-    breaks: "nobody waits for ever",
+    breaks: "locks are eventually released",
     recipe: PARTITION,
     file: "src/node/hosting/data_partition.ts",
     target: "return isSettling(envelope) ? undefined",
@@ -186,7 +186,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "asleep-with-locked-keys",
-    breaks: "nobody waits for ever",
+    breaks: "locks are eventually released",
     recipe: PARTITION,
     file: "src/node/hosting/data_partition.ts",
     target: "this.#store.transactions.preparedCount === 0 &&",
@@ -194,7 +194,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "whole-allowance-for-each-part",
-    breaks: "a transaction's work and answer are bounded",
+    breaks: "a transaction's work and response size are bounded",
     recipe: COORDINATOR,
     file: "src/node/routing/txn_parts.ts",
     target: "Math.ceil(share * whole.workSizeBytesMax)",
@@ -202,7 +202,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "younger-one-waits-for-the-older",
-    breaks: "no two transactions wait for each other, and none loses for ever",
+    breaks: "transactions neither deadlock nor starve",
     recipe: BALLOT,
     file: "src/node/hosting/ballot.ts",
     target: "(this.#holders.get(key) ?? -Infinity) >= bornMs",
@@ -210,7 +210,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "second-look-through-a-lock",
-    breaks: "a read shows one moment",
+    breaks: "a multi-partition read is a consistent cut",
     recipe: VOTES,
     file: "src/store/store.ts",
     target: "      if (this.isLockedForReading(key)) return false;\n",
@@ -218,7 +218,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "moment-of-one-look",
-    breaks: "a restored backup shows one moment",
+    breaks: "a restored backup is a consistent cut",
     recipe: MOMENTS,
     file: "src/node/routing/moment.ts",
     target: " || !second[i].isStill",
@@ -226,7 +226,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "moment-of-a-lost-answer",
-    breaks: "an export shows one moment",
+    breaks: "an export is a consistent cut",
     recipe: KEPT,
     file: "src/node/hosting/kept_moments.ts",
     target: "!kept?.isProven",
@@ -234,7 +234,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "moment-amid-a-transaction",
-    breaks: "a restored backup shows one moment",
+    breaks: "a restored backup is a consistent cut",
     recipe: STANDSTILL,
     file: "src/node/hosting/standstill.ts",
     target: "store.transactions.preparedCount === 0",

@@ -5,7 +5,7 @@ import type { Mutant } from "../types.ts";
 export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "ack-before-fsync",
-    breaks: "what was acknowledged survives a power cut",
+    breaks: "acknowledged writes survive power loss",
     seenIn: "etcd issue 14370; Raft §5.1",
     file: "src/wal/wal.ts",
     target: `hardState ?? null, entries);
@@ -17,7 +17,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "no-directory-fsync",
-    breaks: "what was acknowledged survives a power cut",
+    breaks: "acknowledged writes survive power loss",
     seenIn: "Pillai et al., All File Systems Are Not Created Equal, OSDI '14",
     theme: "power-cuts",
     file: "src/wal/segment_preparer.ts",
@@ -28,7 +28,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "torn-tail-accepted",
-    breaks: "recovery takes whole batches only",
+    breaks: "recovery accepts only complete batches",
     seenIn: "Pillai et al., All File Systems Are Not Created Equal, OSDI '14",
     theme: "power-cuts",
     file: "src/wal/recovery.ts",
@@ -38,7 +38,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "rot-truncated-as-a-tail",
-    breaks: "damage to acknowledged data is detected",
+    breaks: "corruption of acknowledged data is detected",
     seenIn: "Alagappan et al., Protocol-Aware Recovery for Consensus-Based Storage, FAST '18",
     file: "src/wal/recovery.ts",
     target: "this.#state.recordDamage(contents, reason);",
@@ -47,8 +47,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "recovered-tail-not-re-synced",
-    breaks: "what was acknowledged survives a power cut",
-    seenIn: "the page cache of a killed process may hold what the disk does not",
+    breaks: "acknowledged writes survive power loss",
+    seenIn: "after a kill, the page cache may hold data that is not on disk",
     file: "src/wal/open_log.ts",
     target: "    segment.file.syncSync();\n    disk.rename(temporary, segment.path);",
     replacement: "    disk.rename(temporary, segment.path);",
@@ -56,8 +56,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "recovered-tail-dropped",
-    breaks: "what was acknowledged survives a crash",
-    seenIn: "etcd's WAL repair cuts only what no valid record follows",
+    breaks: "acknowledged writes survive a crash",
+    seenIn: "etcd's WAL repair truncates only if no valid record follows",
     file: "src/wal/open_log.ts",
     target: "    const tail = copyOfTail(scan.pending);",
     replacement: "    const tail = copyOfTail([]);",
@@ -65,7 +65,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "failed-sync-taken-for-success",
-    breaks: "what was acknowledged survives a power cut",
+    breaks: "acknowledged writes survive power loss",
     seenIn: "PostgreSQL's fsync errors, 2018; Rebello et al., ATC '20",
     theme: "power-cuts",
     file: "src/wal/wal.ts",
@@ -77,7 +77,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "prepared-segment-trusted-after-a-failed-sync",
-    breaks: "what was acknowledged survives a power cut",
+    breaks: "acknowledged writes survive power loss",
     seenIn: "PostgreSQL's fsync errors, 2018; Rebello et al., ATC '20",
     theme: "out-of-room",
     file: "src/wal/segment_preparer.ts",
@@ -96,8 +96,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "lost-replicas-forgotten-by-a-restart",
-    breaks: "a replica never begins anew under its old id",
-    seenIn: "Pontoon itself: a node with a damaged log ended before it had the newest map",
+    breaks: "a replica never restarts empty under its old ID",
+    seenIn: "Pontoon: a node with a damaged log exited before it received the latest map",
     file: "src/wal/open_log.ts",
     target: "(state.nodeRecords.get(LOST_GROUPS_RECORD)?.length ?? 0) > 0",
     replacement: "scan.damages.some(({ groups }) => groups === null)",

@@ -6,8 +6,8 @@ import type { Mutant } from "../types.ts";
 export const UPKEEP_MUTANTS: readonly Mutant[] = [
   {
     name: "counts-on-a-replica-that-still-learns",
-    breaks: "a node may be stopped only if a majority of whole replicas is left",
-    seenIn: "two disks replaced one right after the other: six of eight partitions lost",
+    breaks: "a node is safe to stop only if a majority of caught-up voters remains",
+    seenIn: "two disks replaced in quick succession: six of eight partitions were lost",
     recipe: "deno test -A test/node/stoppable_test.ts",
     file: "src/node/report/stoppable.ts",
     target: '(replica.role === "leader" || replica.role === "voter")',
@@ -15,7 +15,7 @@ export const UPKEEP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "counts-on-a-replica-that-lags",
-    breaks: "a node may be stopped only if a majority of whole replicas is left",
+    breaks: "a node is safe to stop only if a majority of caught-up voters remains",
     recipe: "deno test -A test/node/stoppable_test.ts",
     file: "src/node/report/stoppable.ts",
     target: "<= BEHIND_MAX;",
@@ -23,8 +23,8 @@ export const UPKEEP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "recovers-from-the-longest-log",
-    breaks: "what is recovered holds what was committed",
-    seenIn: "Raft §5.4.1: a later term counts for more than a longer log",
+    breaks: "recovered data includes everything that was committed",
+    seenIn: "Raft §5.4.1: a later term takes precedence over a longer log",
     recipe: "deno test -A test/cli/survivors_test.ts",
     file: "src/cli/backup/recover.ts",
     target: "if (term < end.term || term === end.term && index <= end.index) continue;",
@@ -32,7 +32,7 @@ export const UPKEEP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "history-shortened-beyond-its-entry",
-    breaks: "the watch history is what the log makes it",
+    breaks: "the watch history is determined by the log",
     recipe: "deno test -A test/store/history_test.ts",
     file: "src/store/history.ts",
     target: "i < limit && this.#count > 0 && this.#sizeBytes > sizeBytes",

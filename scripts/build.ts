@@ -1,5 +1,5 @@
-// `deno task build`: the node and its tools as one JavaScript file without imports, for machines that have Deno
-// and nothing else. Needs no network once the dependencies are cached.
+// `deno task build`: bundles the node and its tools into one JavaScript file that needs only Deno.
+// The build works offline once the dependencies are cached.
 
 import { PONTOON_VERSION } from "../src/node/config.ts";
 import { bundle, ROOT } from "./support/bundle.ts";
@@ -12,10 +12,13 @@ Writes the node, the command line and the token maker as one file to FILE [${DEF
 Exit codes: 0 built, 1 failed, 64 usage.`;
 const EXIT_USAGE = 64;
 
-/** What the file may import: modules that are part of Deno. */
+/** Matches an import of anything other than a built-in `node:` module. */
 const FOREIGN = /^(?:import|export)\b[^"'`;]*\bfrom\s*["'](?!node:)([^"']+)["']/m;
 
-/** Builds `file`; its folder is created. Throws if the bundler fails or the file would need another one. */
+/**
+ * Bundles Pontoon into `file`, creating its folder. Throws if bundling fails or an external import
+ * remains.
+ */
 export async function buildPontoon(file: string): Promise<void> {
   await bundle("scripts/deploy/pontoon.ts", "--platform", "deno", "--output", file);
   const foreign = FOREIGN.exec(Deno.readTextFileSync(file));

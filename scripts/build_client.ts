@@ -1,5 +1,5 @@
-// `deno task build:client`: the SDK as an npm package, one ES module and its types, for Node and bundlers.
-// Needs no network: bundler and compiler are Deno's own.
+// `deno task build:client`: builds the SDK as an npm package with one ES module and its type
+// declarations. It uses Deno's built-in bundler and compiler, so it works offline.
 
 import { PONTOON_VERSION } from "../src/node/config.ts";
 import { bundle, ROOT } from "./support/bundle.ts";
@@ -45,33 +45,38 @@ const PACKAGE = {
   sideEffects: false,
 };
 
-/** What only a server's runtime has, or Node 20 has not; the package must run in a browser, too. */
+/**
+ * Matches APIs that are missing from browsers or from Node 20, both of which the package supports.
+ */
 const FOREIGN =
   /\bDeno\.|["']node:|\brequire\(|\bprocess\.|\busing [a-z]+ =|\bArray\.fromAsync\b|\bwithResolvers\b/;
 
 /**
- * Writes the SDK as one ES module to `dir`/mod.js, and with `types` what its files declare beside it.
+ * Bundles the SDK into `mod.js` in `dir`. With `types`, also writes its declarations.
  *
- * @throws if the bundler fails or the SDK depends on a runtime
+ * @throws if bundling fails or the SDK uses a runtime-specific API.
  */
 export async function bundleClient(dir: string, { types = false } = {}): Promise<void> {
   const declaration = types ? ["--declaration"] : [];
   await bundle("src/client/mod.ts", "--platform", "browser", ...declaration, "--outdir", dir);
-  // Comments stay in the module, and may show what a newer runtime has.
+  // Ignore comments, which may mention APIs of newer runtimes.
   const code = Deno.readTextFileSync(`${dir}/mod.js`).replace(/^\s*(?:\/?\*|\/\/).*$/gm, "");
   const foreign = FOREIGN.exec(code);
   if (foreign !== null) throw new Error(`Cannot publish the SDK: it uses ${foreign[0]}`);
 }
 
-/** Builds the package in `dir`, which is created. Throws as {@linkcode bundleClient} does. */
+/**
+ * Builds the package in `dir`, creating the folder. Throws in the same cases as {@linkcode
+ * bundleClient}.
+ */
 export async function buildClient(dir: string): Promise<void> {
   Deno.mkdirSync(dir, { recursive: true });
   await bundleClient(dir, { types: true });
   declareExportsOnly(dir);
-  // A type that is not exported would be named by a path that the package does not have.
+  // An unexported type would be imported from a path that does not exist in the package.
   const missing = /from ["'](\.[^"']*)["']/.exec(Deno.readTextFileSync(`${dir}/mod.d.ts`));
   if (missing !== null) throw new Error(`Cannot publish the SDK: its types need ${missing[1]}`);
-  // Deno looks for types here; others ask package.json.
+  // Deno finds the types through this directive. Other tools use `package.json`.
   const module = Deno.readTextFileSync(`${dir}/mod.js`);
   Deno.writeTextFileSync(`${dir}/mod.js`, `// @ts-self-types="./mod.d.ts"\n${module}`);
   Deno.writeTextFileSync(`${dir}/package.json`, JSON.stringify(PACKAGE, null, 2) + "\n");
@@ -80,8 +85,8 @@ export async function buildClient(dir: string): Promise<void> {
 }
 
 /**
- * What the types name of their surroundings: as those declare it, or enough of it. So they need neither the DOM's nor
- * Node's, and no newer compiler than 5.2.
+ * Fallback declarations for the global types that the SDK references. They let the package compile
+ * without DOM or Node types, on TypeScript 5.2 or later.
  */
 const SURROUNDINGS = `/// <reference lib="esnext.disposable" />
 type AbortSignal = typeof globalThis extends { AbortSignal: { prototype: infer Type } } ? Type
@@ -91,8 +96,9 @@ type Fetch = typeof globalThis extends { fetch: infer Type } ? Type
 `;
 
 /**
- * The compiler declares everything that any of the SDK's files exports. Of values, only those stay that the module has:
- * others would be undefined at run time. Classes stay as types.
+ * Removes from the declarations every value export that the bundle lacks, because it would be
+ * undefined at run time. The compiler declares the exports of all the SDK's files. Internal classes
+ * remain exported as types.
  */
 function declareExportsOnly(dir: string): void {
   const [, list] = /export \{([^}]*)\};\s*$/.exec(Deno.readTextFileSync(`${dir}/mod.js`))!;
@@ -110,7 +116,7 @@ function declareExportsOnly(dir: string): void {
       return [statement.replace("export ", "")];
     });
   const declared = statements.filter((statement) => !statement.startsWith("import ")).join("");
-  // What only those functions needed is imported in vain.
+  // Drop the imports that only the removed functions used.
   const needed = statements.filter((statement) => {
     const [, names] = /^import (?:type )?\{([^}]*)\} from "\.\.?\//.exec(statement) ?? [];
     return names === undefined || names.split(",").some((name) => {

@@ -1,5 +1,6 @@
-// `deno task build:dashboard`: bundles the dashboard's page (src/dashboard/page) with the libraries it uses into
-// src/dashboard/script.ts, which nodes serve. Run it after every change there; a test compares.
+// `deno task build:dashboard`: bundles `src/dashboard/page` and its libraries into
+// `src/dashboard/script.ts`, which the nodes serve. Run it after every change to the page. A test
+// checks that the bundle is current.
 
 import { bundle, ROOT } from "./support/bundle.ts";
 
@@ -12,12 +13,12 @@ const HEAD =
 // deno-lint-ignore-file
 export const PAGE_SCRIPT: string = `;
 
-/** The text of src/dashboard/script.ts as it should be. Throws if the bundler fails. */
+/** Returns the expected contents of `src/dashboard/script.ts`. Throws if bundling fails. */
 export async function dashboardScript(): Promise<string> {
   const out = Deno.makeTempFileSync({ suffix: ".js" });
   try {
     await bundle(ENTRY, "--minify", "--platform", "browser", "--output", out);
-    // Within a script element nothing may look like its end.
+    // An unescaped "</" could close the script element.
     const script = Deno.readTextFileSync(out).trim().replaceAll("</", "<\\/");
     return `${HEAD}${JSON.stringify(script)};\n`;
   } finally {

@@ -1,5 +1,6 @@
-// `deno task cluster`: a durable cluster on this machine, from one command, until Ctrl-C.
-// Owns the order of things: claim the directory, probe the ports, start, announce, watch, stop.
+// `deno task cluster`: runs a durable local cluster until Ctrl-C. It locks the data directory,
+// checks the ports, starts the nodes, prints their addresses, restarts nodes that crash, and stops
+// them on exit.
 
 import { relative } from "node:path";
 import { Cluster } from "./cluster/cluster.ts";
@@ -21,13 +22,16 @@ import { listenForStop } from "./cluster/stop_requests.ts";
 
 const STATUS_INTERVAL_MS = 500;
 const EXIT_FAILED = 1;
-/** Before a node that died is started again. */
+/** Delay before a crashed node is restarted. */
 const RESTART_DELAY_MS = 1000;
-/** A node that died as often as this within {@linkcode RESTARTS_WITHIN_MS} stays down: its log says why. */
+/**
+ * Maximum number of restarts per node within {@linkcode RESTARTS_WITHIN_MS}. After that, it stays
+ * down.
+ */
 const RESTARTS_MAX = 5;
 const RESTARTS_WITHIN_MS = 60_000;
 
-/** A path as short as it gets: relative to here if it lies below. */
+/** Returns the path relative to the working directory if it is inside it, otherwise unchanged. */
 function shortPath(path: string): string {
   const below = relative(Deno.cwd(), path);
   return below === "" || below.startsWith("..") ? path : below;
@@ -51,7 +55,9 @@ function announcement({ nodes }: ClusterOptions): string {
   ].join("\n");
 }
 
-/** Output to a terminal or a pipe that is gone is dropped: the cluster is not there for its output. */
+/**
+ * Prints a line. Ignores write errors, so that a closed terminal or pipe does not stop the cluster.
+ */
 function print(text: string): void {
   const bytes = new TextEncoder().encode(`${text}\n`);
   try {
@@ -59,7 +65,7 @@ function print(text: string): void {
       written += Deno.stdout.writeSync(bytes.subarray(written));
     }
   } catch {
-    // Nobody reads it.
+    // Standard output is closed.
   }
 }
 
@@ -67,7 +73,7 @@ function quote(word: string): string {
   return /^[\w./:=,-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 }
 
-/** Runs one cluster from start to stop. */
+/** Supervises one cluster from start to stop. */
 class Run {
   readonly #options: ClusterOptions;
   readonly #cluster: Cluster;
@@ -79,7 +85,7 @@ class Run {
   readonly #stopControl: () => Promise<void>;
   #roster: Roster;
   #failure: string | undefined;
-  /** Names of nodes, and when each was started again. */
+  /** Recent restart times by node name. */
   readonly #restarts = new Map<string, number[]>();
   #restartsPending = 0;
 
@@ -99,7 +105,10 @@ class Run {
     });
   }
 
-  /** Starts one more node; noted first, so that a later start knows it whatever happens. */
+  /**
+   * Adds a node. The roster is saved first, so that a later run includes the node even after a
+   * crash.
+   */
   #add(): NodeSpec {
     const { numbers, highest, first } = this.#roster;
     if (numbers.length >= NODES_MAX) {
@@ -130,7 +139,11 @@ class Run {
     this.#roster = roster;
   }
 
-  /** Resolves when the cluster has stopped. @throws ClusterError if it stopped because it could not go on. */
+  /**
+   * Reports status until the cluster has stopped.
+   *
+   * @throws ClusterError if the cluster stopped because of a failure.
+   */
   async untilStopped(): Promise<void> {
     while (this.#stopping === undefined) {
       const status = await this.#unlessStopping(this.#cluster.status());
@@ -152,7 +165,7 @@ class Run {
     print("stopped");
   }
 
-  /** What `work` results in, or undefined as soon as the cluster is to stop. */
+  /** Resolves with the result of `work`, or with undefined as soon as a stop is requested. */
   #unlessStopping<T>(work: Promise<T>): Promise<T | undefined> {
     return Promise.race([work, this.#stopRequested.promise.then(() => undefined)]);
   }

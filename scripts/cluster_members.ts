@@ -1,5 +1,6 @@
-// `deno task cluster:add` and `deno task cluster:remove NAME`: one node more or less in a cluster that
-// `deno task cluster` runs, showing the replicas move until they have. Ctrl-C only ends the showing.
+// `deno task cluster:add` and `deno task cluster:remove NAME`: add a node to a running local
+// cluster or remove one, and print progress until the replicas have moved. Ctrl-C does not cancel
+// the moves.
 
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
@@ -20,7 +21,7 @@ deno task cluster:remove NAME: one node less
 
 const POLL_INTERVAL_MS = 200;
 const ADMISSION_TIMEOUT_MS = 60_000;
-/** Looks without a move after which all has moved. */
+/** Number of consecutive polls that must report completion. */
 const QUIET_LOOKS = 4;
 
 async function viewsOf(nodes: readonly NodeSpec[]): Promise<ClusterView[]> {
@@ -35,7 +36,7 @@ async function viewsOf(nodes: readonly NodeSpec[]): Promise<ClusterView[]> {
   return answers.flat();
 }
 
-/** Prints what moves until `isDone`; returns the number of moves that ended. */
+/** Prints move progress until `isDone` holds, and returns the number of finished moves. */
 async function showMoves(
   nodes: readonly NodeSpec[],
   isDone: (views: readonly ClusterView[]) => boolean,

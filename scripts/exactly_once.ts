@@ -1,14 +1,20 @@
-// Conditional writes through the SDK while nodes are killed: is any done twice or lost, and does a read after an awaited
-// write ever show less? `deno task exactly-once [WRITES]`. Exit codes: 0 none, 1 some, 64 usage.
+// Tests exactly-once conditional writes through the SDK while nodes are killed. Counts duplicated
+// writes, lost writes and stale reads after an acknowledged write.
 //
-// Each key has one writer, which writes on top of its last revision only. A conflict then means that a write took effect
-// twice, or that one took effect which was said not to.
+// Each key has one writer, which makes every write conditional on its previous revision. A conflict
+// therefore means that a write was applied twice, was lost, or was applied although it was reported
+// as not applied.
+//
+// Usage: `deno task exactly-once [WRITES]`. Exit codes: 0 no violation, 1 violations, 64 usage.
 
 import { connect, PontoonError } from "../src/client/mod.ts";
 import { TestCluster } from "../test/support/cluster.ts";
 import { sleep } from "./support/wait.ts";
 
-/** Many at once share log entries, syncs and lines: a million writes take minutes. */
+/**
+ * Number of concurrent writers. High concurrency enables batching, so a million writes take only
+ * minutes.
+ */
 const WRITERS = 2000;
 const KILL_EVERY_MS = 4000;
 const DOWN_MS = 500;
@@ -36,7 +42,7 @@ let isOver = false;
 
 async function writer(number: number): Promise<void> {
   const key = `writer/${number}`;
-  /** Of the last write that is known to have been done. */
+  /** Revision of the last write known to have been applied. */
   let revision = 0;
   for (let count = 1; writes < wanted; count++) {
     try {
@@ -55,7 +61,7 @@ async function writer(number: number): Promise<void> {
       const entry = await kv.get<number>(key);
       if (error.outcome === "none" && entry.value === count) found.twice++;
       if (error.outcome === "unknown") unknown++;
-      // What was acknowledged before is there, or what came of this write.
+      // The key must have either the last acknowledged write or this one.
       if (entry.revision < revision) found.lost++;
       revision = entry.revision;
     }

@@ -1,5 +1,6 @@
-// `deno task fuzz`: gives every surface untrusted inputs, in turns, until the time is over. What is found
-// is made smaller and left as a file; a seed gives the same inputs again.
+// `deno task fuzz`: mutation fuzzer that feeds untrusted input to each attack surface in turn until
+// the time is up. Failing inputs are minimized and saved to files. The same seed reproduces the
+// same inputs.
 
 import { parseArgs } from "node:util";
 import { type Finding, inputOf, judge, minimized, type Surface } from "../test/fuzz/surface.ts";
@@ -23,7 +24,7 @@ Feeds changed inputs to every decoder, to the HTTP API, and to a real node's two
 Exit codes: 0 nothing found, 1 something was, 64 usage.`;
 
 const EXIT_USAGE = 64;
-/** A turn of one surface. */
+/** Time slice for each surface. */
 const TURN_MS = 500;
 const REPORT_MS = 10_000;
 const FINDINGS_MAX = 10;

@@ -1,5 +1,5 @@
-// A data directory that can only be looked at: the process needs no right to write, and a bug in an
-// inspector can't harm what it inspects.
+// Read-only `Disk` implementation for inspection tools. It needs no write permission, and a bug in
+// the tool cannot damage the data.
 
 import { type Disk, DiskError, type DiskFile } from "../src/platform/ports.ts";
 
@@ -39,7 +39,7 @@ function openReadOnly(path: string): DiskFile {
   };
 }
 
-/** The folder `root`, which must exist. */
+/** Returns a read-only disk for the existing folder `root`. */
 export function readOnlyDisk(root: string): Disk {
   const resolve = (path: string) => path === "" ? root : `${root}/${path}`;
   return {

@@ -1,5 +1,6 @@
-// `deno task release:client`: puts the SDK's package where npm finds it by the repository's URL: on a branch of its own.
-// npm installs nothing but a repository's root. Leaves the work tree and the current branch alone.
+// `deno task release:client`: commits the SDK package to a dedicated branch, because npm can
+// install only the root of a git repository. The working tree and the current branch are not
+// modified.
 
 import { PONTOON_VERSION } from "../src/node/config.ts";
 import { buildClient } from "./build_client.ts";
@@ -24,7 +25,10 @@ async function git(args: readonly string[], env = {}): Promise<string> {
   return (await run("git", args, { env })).trim();
 }
 
-/** Commits what is in `folder` to the branch, if it is not there already. Returns the commit. */
+/**
+ * Commits the contents of `folder` to `branch`, unless they are unchanged. Returns the branch's
+ * commit.
+ */
 export async function commitFolder(
   repository: string,
   folder: string,
@@ -32,7 +36,7 @@ export async function commitFolder(
   message: string,
 ): Promise<string> {
   const gitDir = await git(["-C", repository, "rev-parse", "--absolute-git-dir"]);
-  // An index of its own: the repository's has the program's next commit.
+  // Use a temporary index, so that the user's staged changes are not affected.
   const env = { GIT_INDEX_FILE: `${folder}.index`, GIT_DIR: gitDir, GIT_WORK_TREE: folder };
   try {
     await git(["add", "--all", "--force", "."], env);
@@ -59,7 +63,7 @@ if (import.meta.main) {
   }
   const dir = Deno.makeTempDirSync({ prefix: "pontoon-client-" });
   try {
-    // As npm's tarballs have it.
+    // npm tarballs have a top-level folder named `package`.
     const folder = `${dir}/package`;
     await buildClient(folder);
     const root = decodeURIComponent(new URL("../", import.meta.url).pathname);

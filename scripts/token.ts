@@ -1,5 +1,5 @@
-// Makes a token and its entry for a node's token file: the token is shown once, the file holds its hash.
-// `deno task token NAME [--roles read,write,admin] [--prefix P]… [--file FILE]`.
+// `deno task token`: creates a bearer token and its entry for a node's token file. The token is
+// printed once, and the file stores only its hash.
 
 import { dirname, resolve } from "node:path";
 import { parseArgs } from "node:util";
@@ -23,7 +23,7 @@ const EXIT_USAGE = 64;
 
 class UsageError extends Error {}
 
-/** Runs the command with `args`; prints the token, and returns the exit code. */
+/** Runs the command, prints the token, and returns the exit code. */
 export async function tokenCommand(args: string[]): Promise<number> {
   try {
     const options = readOptions(args);
@@ -32,7 +32,8 @@ export async function tokenCommand(args: string[]): Promise<number> {
       return 0;
     }
     const token = await makeToken(options);
-    // Shown once: a token that could not be shown is an error. Another one takes its place in the file.
+    // The token is printed only once, so a failed write must be an error. A rerun replaces its
+    // entry.
     processIo().out.write(`${token}\n`);
     return 0;
   } catch (cause) {
@@ -51,7 +52,7 @@ interface Options {
   readonly file: string | undefined;
 }
 
-/** Undefined if all that is wanted is help. */
+/** Parses the arguments. Returns undefined if the user asked for help. */
 function readOptions(args: string[]): Options | undefined {
   const text = { type: "string" } as const;
   const { values, positionals } = parseArgs({
@@ -82,7 +83,10 @@ function readOptions(args: string[]): Options | undefined {
   };
 }
 
-/** Adds the entry to the file that the options name, or shows it; returns the token. */
+/**
+ * Creates and returns a token. Adds its entry to `options.file`, or prints the entry if there is no
+ * file.
+ */
 async function makeToken(options: Options): Promise<string> {
   const secret = crypto.getRandomValues(new Uint8Array(32)).toBase64({
     alphabet: "base64url",
@@ -108,7 +112,7 @@ async function makeToken(options: Options): Promise<string> {
   return token;
 }
 
-/** Puts the entry in place of an older one of its name. */
+/** Adds the entry to the token file, replacing any entry with the same name. */
 function addTo(file: string, entry: { readonly name: string }): void {
   let tokens: { name: string }[] = [];
   try {
@@ -119,7 +123,7 @@ function addTo(file: string, entry: { readonly name: string }): void {
   const others = tokens.filter(({ name }) => name !== entry.name);
   const text = JSON.stringify({ tokens: [...others, entry] }, null, 2);
   TokenTable.parse(text);
-  // Renamed into place: a node never reads half a file.
+  // Write and rename, so that a node never reads a partial file.
   const next = `${file}.new`;
   Deno.writeTextFileSync(next, `${text}\n`, { mode: 0o600 });
   try {
@@ -133,8 +137,9 @@ function addTo(file: string, entry: { readonly name: string }): void {
 }
 
 /**
- * Gives `next` owner and mode of the file that it is to replace, or the owner of the folder if there is none: the
- * node that reads it may run as another user than the one who makes tokens. Throws if that is not allowed.
+ * Gives `next` the owner and mode of the file that it replaces, because the node may run as a
+ * different user. If the file is new and root creates it, `next` gets the folder's owner. Throws if
+ * that is not permitted.
  */
 function keepOwner(file: string, next: string): void {
   let old: Deno.FileInfo | undefined;
@@ -144,7 +149,7 @@ function keepOwner(file: string, next: string): void {
     if (!(cause instanceof Deno.errors.NotFound)) throw cause;
   }
   const made = Deno.statSync(next);
-  // Only root makes files for others; another user's folder may be shared.
+  // Only root adopts the folder's owner. For other users, the folder may simply be shared.
   const { uid, gid } = old ?? (made.uid === 0 ? Deno.statSync(dirname(resolve(file))) : made);
   if (uid !== null && gid !== null && (uid !== made.uid || gid !== made.gid)) {
     try {

@@ -1,5 +1,6 @@
-// `deno task wal:inspect DIR`: what the write-ahead log in a stopped node's data directory holds, where its
-// first bad frame is, and what recovery would decide. Reads only.
+// `deno task wal:inspect DIR`: read-only inspector for a stopped node's write-ahead log and
+// snapshots. Prints the log's contents, its first bad frame, and the decision that recovery would
+// make.
 
 import { type Disk, DiskError } from "../src/platform/ports.ts";
 import { SnapshotFileReader } from "../src/snapshot/file_reader.ts";
@@ -11,7 +12,7 @@ import { readOnlyDisk } from "./read_only_disk.ts";
 const WAL_FOLDER = "wal";
 const SNAPSHOT_FOLDER = "snapshots";
 
-/** Frames by type, and the entries' range, of one group in one segment. */
+/** Frame counts by type and the entry range of one group in one segment. */
 interface GroupTally {
   readonly frames: Map<FrameType, number>;
   firstIndex: number;
@@ -58,7 +59,7 @@ function addFrame(groups: Map<number, GroupTally>, view: DataView, at: number): 
   tally.entryCount += count;
 }
 
-/** The report, line by line. Throws WalError and DiskError as the log does. */
+/** Yields the lines of the report. Throws the same WalError and DiskError as recovery. */
 export function* inspectLog(disk: Disk): Generator<string> {
   const tally = new Tally();
   const scan = scanLog(disk, WAL_FOLDER, {
@@ -151,7 +152,7 @@ function hex(value: number): string {
   return value.toString(16).padStart(8, "0");
 }
 
-/** A line per snapshot file, its whole body verified. */
+/** Yields one line per snapshot file after verifying its entire body. */
 export async function* inspectSnapshots(disk: Disk): AsyncGenerator<string> {
   for (const name of disk.list(SNAPSHOT_FOLDER)) {
     const path = `${SNAPSHOT_FOLDER}/${name}`;

@@ -1,10 +1,12 @@
-// Backup of a cluster under open-loop load at 30 % of its peak: what it does to the latency of puts, how long
-// it takes, and whether a cluster of another shape that it is restored into holds the same.
+// Benchmarks an online backup under open-loop load at 30% of peak throughput. Measures the backup's
+// duration and its effect on put latency, then restores it into a cluster of a different shape and
+// verifies the contents.
 //
-//   deno task bench:backup [--keys 1000000] [--seconds 20] [--rate PUTS_A_SECOND] [--rounds 1]
+//   deno task bench:backup [--keys 1000000] [--seconds 20] [--rate PUTS_PER_SECOND] [--rounds 1]
 //     [--file FILE] [--no-restore] [--restore-only]
 //
-// With --file the backup is kept there, so that --restore-only can bring it back in a run of its own.
+// With `--file` the backup is retained, so that a separate run with `--restore-only` can restore
+// it.
 
 import type { Content } from "../../src/backup/mod.ts";
 import { residentBytes, TestCluster, type TestNode } from "../../test/support/cluster.ts";
@@ -20,7 +22,7 @@ const BATCH = 1000;
 const PEAK_CONNECTIONS = 64;
 const PEAK_SECONDS = 5;
 const LOAD_SHARE = 0.3;
-/** Of the load, before anything is measured. */
+/** Time for which the load runs before measurement starts. */
 const WARM_UP_MS = 20_000;
 const CLI = decodeURIComponent(new URL("../../src/cli/main.ts", import.meta.url).pathname);
 const CONFIG = decodeURIComponent(new URL("../../deno.json", import.meta.url).pathname);
@@ -29,7 +31,7 @@ function keyOf(i: number): string {
   return `key${String(i).padStart(9, "0")}`;
 }
 
-/** Puts a second that all nodes together take, as h2load offers them. */
+/** Measures the cluster's peak rate in puts per second with h2load. */
 async function peakRate(nodes: readonly TestNode[], keys: number): Promise<number> {
   const bodyFile = Deno.makeTempFileSync();
   Deno.writeFileSync(bodyFile, new Uint8Array(VALUE_SIZE_BYTES).fill(0x70));
@@ -51,12 +53,12 @@ async function peakRate(nodes: readonly TestNode[], keys: number): Promise<numbe
   }
 }
 
-/** What is read of the documents that the commands print. */
+/** The fields of the CLI's JSON output that this benchmark uses. */
 interface CommandDocument {
   readonly content: Content;
-  /** Of a backup: the size of its file. */
+  /** Size of the backup file. Set by `kv backup`. */
   readonly sizeBytes?: number;
-  /** Of a restore: whether the cluster was compared with the file. */
+  /** Whether the restored cluster was verified against the file. Set by `kv restore`. */
   readonly checked?: boolean;
 }
 
@@ -66,7 +68,7 @@ interface CommandEnd {
   readonly document: CommandDocument;
 }
 
-/** Runs a command of the CLI in a process of its own. */
+/** Runs a CLI command in a child process and measures its duration and peak memory. */
 async function kv(...args: string[]): Promise<CommandEnd> {
   const startMs = performance.now();
   const child = new Deno.Command(Deno.execPath(), {
@@ -80,7 +82,7 @@ async function kv(...args: string[]): Promise<CommandEnd> {
     try {
       residentBytesMax = Math.max(residentBytesMax, residentBytes(child.pid) || 0);
     } catch {
-      // It has just ended.
+      // The process has just exited.
     }
   }, 100);
   const { code, stdout, stderr } = await child.output();
@@ -94,9 +96,9 @@ async function kv(...args: string[]): Promise<CommandEnd> {
 interface BackupRun {
   readonly file: string;
   readonly keys: number;
-  /** How long the load is measured without a backup, before and after each. */
+  /** Duration of the baseline measurements before and after each backup. */
   readonly baseMs: number;
-  /** Puts a second; a share of the peak if absent. */
+  /** Puts per second. Default: `LOAD_SHARE` of the peak rate. */
   readonly perSecond: number | undefined;
   readonly rounds: number;
 }
@@ -116,7 +118,7 @@ async function measureBackup({ file, keys, baseMs, perSecond, rounds }: BackupRu
     const putOf = (i: number) => ({
       key: keyOf(i),
       value: value + String(i).padStart(10, "0"),
-      // Some expire, but not while this runs.
+      // Give 5% of the keys a TTL that is too long to expire during the run.
       ...(i % 20 === 0 ? { ttl: 360_000 } : {}),
     });
     const share = Math.ceil(keys / nodes.length);
@@ -150,7 +152,7 @@ async function measureBackup({ file, keys, baseMs, perSecond, rounds }: BackupRu
       const t2 = load.nowMs();
       await sleep(baseMs);
       const t3 = load.nowMs();
-      await sleep(1000); // the last answers
+      await sleep(1000); // Wait for the last responses.
       const without = [...between(t0, t1), ...between(t2, t3)];
       const beside = { what: `without ${round}`, ...shotsRow(without, t1 - t0 + t3 - t2) };
       const during = { what: `during ${round}`, ...shotsRow(between(t1, t2), t2 - t1) };
@@ -178,7 +180,10 @@ async function measureBackup({ file, keys, baseMs, perSecond, rounds }: BackupRu
   return { keys, rows, ratios, backups };
 }
 
-/** Brings the copies into another shape; their content is what the source's nodes said of theirs. */
+/**
+ * Restores the backup into one node with 8 partitions. The CLI verifies the result against the
+ * file.
+ */
 async function measureRestore(file: string): Promise<void> {
   await using target = TestCluster.start({ nodes: 1, partitions: 8 });
   await target.ready();

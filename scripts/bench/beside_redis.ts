@@ -1,5 +1,5 @@
-// The SDK beside ioredis on the Redis port, from one process each on Node and Deno, in alternating rounds: a part of
-// `deno task bench:client`.
+// Compares the SDK with ioredis on Pontoon's Redis port, from one client process on Node and on
+// Deno, in alternating rounds. This is the `redis` part of `deno task bench:client`.
 
 import type { TestCluster } from "../../test/support/cluster.ts";
 import { ClientLoader, type ClientResult, RUNTIMES } from "./support/client_load.ts";
@@ -7,8 +7,8 @@ import { inTurns, median, ratio } from "./support/measure.ts";
 import { startVersions } from "./support/versions.ts";
 
 /**
- * Figures of the SDK over those of ioredis. With `against`, a checkout, ioredis talks to a cluster of that; both clusters
- * run all the time.
+ * Yields the SDK's results as ratios to those of ioredis. If `against` names a checkout, ioredis
+ * uses a cluster built from it, and both clusters run throughout.
  */
 export async function* besideRedis(
   rounds: number,

@@ -1,5 +1,7 @@
-// What the SDK costs and what it carries, on a real three-node cluster from this one process: overhead over a
-// bare fetch loop, a long load, transactions, scans, watches. `deno task bench:client [PART…] [--seconds N]`.
+// Benchmarks the SDK from this process against a real three-node cluster: overhead compared with a
+// bare `fetch` loop, sustained load, transactions, scans and watches.
+//
+//   deno task bench:client [PART…] [--seconds N]
 
 import { connect, type Kv } from "../../src/client/mod.ts";
 import { clusterView, residentBytes, TestCluster } from "../../test/support/cluster.ts";
@@ -44,13 +46,13 @@ const flags = partsAndFlags(HELP, ["overhead", "steady", "txn", "scan", "watch",
 });
 const { parts, seconds, rounds, keys: scanKeys } = flags;
 
-/** A measured stretch of a closed loop. */
+/** Result of one closed-loop measurement. */
 interface Run extends Loop {
-  /** Of this process, user and system. */
+  /** User and system CPU time of this process per operation. */
   readonly cpuMicros: number;
 }
 
-/** `operation` with IN_FLIGHT on the way, for a time. */
+/** Runs `operation` in a closed loop with `IN_FLIGHT` concurrent calls. */
 async function closedLoop(
   operation: (i: number) => Promise<unknown>,
   forSeconds = seconds,
@@ -71,7 +73,7 @@ const perSecond = (rate: number) => `${Math.round(rate).toLocaleString("en")}/s`
 
 // -------------------------------------------------------------------------------------------- overhead
 
-/** What the SDK sends and reads, without the SDK. */
+/** Returns a baseline client that sends the same requests as the SDK with plain `fetch`. */
 function bareLoop(first: string) {
   let leader = first;
   const session = "ab".repeat(16);
@@ -91,7 +93,8 @@ function bareLoop(first: string) {
     });
     const text = await response.text();
     if (response.status === 421) {
-      // An election between two measurements; within one it shows as the spread of the rounds.
+      // Leadership moved. If that happens during a measurement, it shows as variance between
+      // rounds.
       leader = JSON.parse(text).leader ?? leader;
       return;
     }
@@ -166,7 +169,7 @@ async function steady(cluster: TestCluster): Promise<void> {
       ),
     });
   const stretches = Math.max(2, Math.ceil(seconds / 4));
-  // The first stretch fills caches and pools.
+  // Warm up caches and connection pools.
   await closedLoop((i) => kv.set(`k${i % KEYS}`, VALUE), seconds / stretches);
   let count = 0;
   const startedMs = performance.now();
@@ -230,7 +233,8 @@ async function txn(kv: Kv): Promise<void> {
 
 async function scan(kv: Kv, cluster: TestCluster): Promise<void> {
   const putOf = (i: number) => ({ key: `scan/${String(i).padStart(8, "0")}`, value: VALUE });
-  // Without idempotency keys: a node remembers 200,000 outcomes a partition, and the bench has used some.
+  // Fill without idempotency keys. A partition caches at most 200,000 results, and earlier parts
+  // used some.
   await fill((await cluster.leader(1)).http, scanKeys, putOf);
   const rates: number[] = [];
   for (let round = 0; round < rounds; round++) {
@@ -256,7 +260,9 @@ async function scan(kv: Kv, cluster: TestCluster): Promise<void> {
 
 // -------------------------------------------------------------------------------------------- watch
 
-/** Follows puts below a prefix; the value begins with the put's number. */
+/**
+ * Watches a prefix and records when each put arrives. Each value must start with the put's number.
+ */
 function follow(kv: Kv, prefix: string) {
   const watch = kv.watch<string>({ prefix });
   const arrivedMs: number[] = [];
@@ -332,9 +338,11 @@ async function watch(kv: Kv): Promise<void> {
   );
 }
 
-// -------------------------------------------------------------------------------------------- all of it
+// -------------------------------------------------------------------------------------------- main
 
-/** Beside two other clusters it would only take their time. */
+/**
+ * Runs the `redis` part. It starts its own clusters, so it must not overlap with the shared one.
+ */
 async function redis(): Promise<void> {
   for await (const figures of besideRedis(rounds, seconds, flags.against, flags["in-flight"])) {
     const { runtime, operation, inFlight, perSecond: rate, ...ratios } = figures;

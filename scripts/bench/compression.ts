@@ -1,5 +1,5 @@
-// When compressing values pays: puts and gets of one JSON document a second, log bytes a put and the size of
-// a state of many, plain against zstd, by length. Off and on run in turns on the same machine.
+// Measures when value compression pays off. For each value size, it compares no compression with
+// zstd by put and get throughput of a JSON value and by the memory used for many such values.
 //
 //   deno run -A scripts/bench/compression.ts [--sizes 1024,4096,16384,65536] [--seconds 2] [--nodes 3]
 
@@ -10,10 +10,10 @@ import { flagsOf } from "./support/numbers.ts";
 import { printTable } from "./support/report.ts";
 
 const CONNECTIONS = 16;
-/** Keys of the state whose memory is compared. */
+/** Number of keys written for the memory comparison. */
 const STATE_KEYS = 2000;
 
-/** JSON as services store it: names repeat, numbers don't. */
+/** Generates typical JSON, with repeated field names and varying numbers. */
 function document(sizeBytes: number, salt = 0): string {
   let text = "[";
   for (let i = salt; text.length < sizeBytes; i++) {

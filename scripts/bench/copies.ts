@@ -1,4 +1,5 @@
-// What copies in clients' memory cost the nodes. What they bring programs that are far away, regions.ts measures.
+// Measures the CPU load that client-side caches (`kv.copy()`) put on the nodes. `regions.ts`
+// measures their benefit for distant clients.
 //
 //   deno task bench:copies [--copies 50] [--seconds 10] [--partitions 8]
 
@@ -18,7 +19,7 @@ await Promise.all(
   Array.from({ length: KEYS }, (_, i) => near.set(`config/${i}`, { text: "x".repeat(100) })),
 );
 
-/** Of a core, for each node. */
+/** Measures each node's CPU use as a percentage of one core. */
 async function share(): Promise<string> {
   const used = () => cluster.nodes.map(({ process }) => cpuMs(process!.pid));
   const before = used();
@@ -27,7 +28,7 @@ async function share(): Promise<string> {
   return shares.map((percent) => `${percent.toFixed(1)} %`).join(", ");
 }
 
-// Groups go to sleep once nothing happens.
+// Wait for the idle groups to quiesce.
 await sleep(5000);
 console.log(`without copies each node uses ${await share()} of a core`);
 const clients = await Promise.all(Array.from({ length: copies }, () => connect(urls)));

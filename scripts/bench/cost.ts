@@ -1,9 +1,11 @@
-// What an operation costs: processor time of the leader and of a follower, user and system, in microseconds, by way in
-// and by connections. It hardly depends on what else the machine does, so changes are judged by it.
+// Measures the CPU time per operation on the leader and the followers, by protocol and number of
+// connections. CPU time is largely independent of other load on the machine, so use this benchmark
+// to evaluate changes.
 //
 //   deno task bench:cost [--rounds N] [--seconds N] [--connections 1,64,256] [--only NAME,…] [--against CHECKOUT]
 //
-// With --against, a cluster of that checkout takes turns with this one's, and the last column compares the two.
+// With `--against`, rounds alternate with a cluster from that checkout, and the last columns show
+// the ratios.
 
 import { existsSync } from "node:fs";
 import { cpuMs, type TestCluster, type TestNode } from "../../test/support/cluster.ts";
@@ -20,15 +22,15 @@ const KEYS = 100_000;
 const VALUE = "v".repeat(128);
 const BATCH_SIZE = 16;
 const BATCHES = 2000;
-/** Of each kind of load, before it is measured: the code that it runs is compiled meanwhile. */
+/** Duration of the JIT warm-up before each workload is measured. */
 const WARM_UP_SECONDS = 4;
 
-/** A way to load a cluster's leader. */
+/** A workload that runs against a cluster's leader. */
 interface Load {
   readonly name: string;
-  /** Operations in one request. */
+  /** Number of operations per request. */
   readonly size: number;
-  /** By the door for clients of Redis, which earlier versions don't have. */
+  /** Whether the workload uses the Redis frontend, which older versions lack. */
   readonly isRedis?: true;
   run(
     node: TestNode,
@@ -37,7 +39,7 @@ interface Load {
   ): Promise<Pick<Loop, "perSecond"> & { readonly requests: number }>;
 }
 
-/** Requests that put `size` keys each, the same in each run. */
+/** Generates deterministic request bodies with `size` keys each. */
 function bodies(size: number, bodyOf: (keys: readonly string[]) => unknown): string[] {
   let state = size;
   const next = () => `r${(state = state * 48271 % 2147483647) % KEYS}`;
@@ -49,7 +51,10 @@ function bodies(size: number, bodyOf: (keys: readonly string[]) => unknown): str
 
 const put = (key: string) => ({ op: "put", key, value: VALUE });
 
-/** Throws if anything was refused: a refusal costs little. */
+/**
+ * Defines an HTTP workload. It throws if any request fails, because cheap rejections would skew the
+ * result.
+ */
 function http(
   name: string,
   size: number,
@@ -90,7 +95,7 @@ const LOADS: readonly Load[] = [
   http("txn", 1, {
     ...json,
     paths: ["/txn"],
-    // Three keys of one partition.
+    // The hash tag puts all three keys in one partition.
     bodies: bodies(1, ([tag]) => ({ then: ["a", "b", "c"].map((name) => put(`{${tag}}${name}`)) })),
   }),
   redis("redis-set", "set", 1),
@@ -101,7 +106,7 @@ const LOADS: readonly Load[] = [
 interface Cost {
   readonly perSecond: number;
   readonly leaderUs: number;
-  /** The mean of the followers. */
+  /** Mean CPU time per operation across the followers. */
   readonly followerUs: number;
 }
 
@@ -133,7 +138,7 @@ await using versions = await startVersions(flags.against, (checkout) => {
 });
 const { clusters } = versions;
 for (const cluster of Object.values(clusters)) {
-  // A key that is not there would be cheap to read.
+  // Create all keys first, because reading a missing key is cheaper.
   await fill((await cluster.leader()).http, KEYS, (i) => ({ key: `r${i}`, value: VALUE }));
 }
 const rows: Record<string, unknown>[] = [];

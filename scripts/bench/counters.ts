@@ -1,6 +1,6 @@
-// Measures what is computed in the log beside what is only stored: increments of one key beside puts to random keys, in
-// alternating rounds, and a transaction of 1,000 operations beside a single put. Counts that no increment is lost or
-// doubled.
+// Benchmarks operations that are evaluated when the log is applied. Compares increments of one key
+// with puts to random keys in alternating rounds, and a transaction of 1,000 operations with a
+// single put. Also verifies that no increment is lost or duplicated.
 //
 //   deno task bench:counters [--seconds 3] [--rounds 4]
 

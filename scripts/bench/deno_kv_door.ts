@@ -1,6 +1,7 @@
-// Programs of Deno KV on a three-node cluster and on Deno's own file backend, by turns: set, get, and an atomic
-// check-and-set, at 1 and at 64 in flight, over random keys of 10,000 and 128-byte values. Then the longest wait of a
-// client when the node that leads its database is killed, and it had asked another one.
+// Compares the Deno KV frontend of a three-node cluster with Deno's local file backend, in
+// alternating rounds. Measures set, get and atomic check-and-set with 1 and 64 calls in flight, on
+// 10,000 random keys with 128-byte values. Then measures how long a client of a follower stalls
+// when the leader is killed.
 //
 //   deno task bench:deno-kv [--rounds 3] [--seconds 3]
 
@@ -14,7 +15,7 @@ const KEYS = 10_000;
 const VALUE = "x".repeat(128);
 const IN_FLIGHT = [1, 64] as const;
 
-/** Of each kind of work, before it is measured: the code that it runs is compiled meanwhile. */
+/** Duration of the JIT warm-up before each workload is measured. */
 const WARM_UP_SECONDS = 2;
 
 type Work = (kv: Deno.Kv) => Promise<unknown>;
@@ -34,7 +35,9 @@ const KILLS = 6;
 const KILL_AFTER_MS = 1500;
 const LOOK_MS = 3000;
 
-/** The longest time between two answers to a client that writes without a pause, while the leader is killed. */
+/**
+ * Kills the leader and returns the longest gap between responses to a continuously writing client.
+ */
 async function longestWaitMs(cluster: TestCluster): Promise<number> {
   const leader = await cluster.leader();
   const asked = cluster.nodes.find((node) => node !== leader)!;

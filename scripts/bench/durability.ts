@@ -1,5 +1,8 @@
-// Rounds of SIGKILL of all nodes at once under load, then restart: every acknowledged write must be there,
-// and no refused one (4xx, 503). `deno task bench:durability [rounds]`; exit code 1 on a violation.
+// Crash test for durability. Each round kills all nodes with SIGKILL under load and restarts them.
+// Every acknowledged write must survive, and no rejected write (4xx or 503) may appear. Exits with
+// code 1 on a violation.
+//
+//   deno task bench:durability [ROUNDS]
 
 import { TestCluster } from "../../test/support/cluster.ts";
 import { sleep } from "../support/wait.ts";
@@ -10,9 +13,9 @@ const [[ROUNDS]] = numbersOf("deno task bench:durability [ROUNDS]", "20");
 const WRITERS = 16;
 const LOAD_MS = 1500;
 
-/** What a writer saw of each value it wrote, by key. Every key has one writer, which waits its turn. */
+/** Writes to one key. Each key has a single sequential writer. */
 interface KeyHistory {
-  /** Values in the order they were sent, with what came back. */
+  /** Values in the order sent, with their outcomes. */
   readonly writes: {
     readonly value: string;
     readonly fate: "acknowledged" | "refused" | "unknown";
@@ -45,7 +48,7 @@ async function writer(cluster: TestCluster, id: number, round: number, signal: A
   }
 }
 
-/** Why what is stored contradicts what was answered, or undefined. */
+/** Returns a description of the violation if the stored value contradicts the responses. */
 function contradiction(
   writes: KeyHistory["writes"],
   stored: string | undefined,

@@ -1,7 +1,10 @@
-// A great many keys due at the same moment: how long until the last is reaped, and what other requests wait
-// meanwhile. Reads show them gone at once, since expiry is logical; reaping follows in batches.
+// Benchmarks mass expiry: many keys with the same deadline. Measures how long reaping takes and how
+// it affects the latency of other requests. Expiry is logical, so reads hide the keys immediately
+// and reaping follows in batches.
 //
-//   deno run -A scripts/bench/expiry.ts [--keys 300000] [--seconds 60: to load them in] [--nodes 3]
+//   deno run -A scripts/bench/expiry.ts [--keys 300000] [--seconds 60] [--nodes 3]
+//
+// `--seconds` is the time allowed for loading the keys.
 
 import { TestCluster } from "../../test/support/cluster.ts";
 import { sleep } from "../support/wait.ts";
@@ -22,7 +25,10 @@ await using cluster = TestCluster.start({ nodes });
 await cluster.ready();
 const { http } = await cluster.leader();
 const dueMs = performance.now() + seconds * 1000;
-/** A key's time counts from its apply, so the last ones are due so much later. */
+/**
+ * Duration of the slowest batch. A TTL starts when the put is applied, so keys may expire this much
+ * later.
+ */
 let slowestMs = 0;
 for (let first = 0; first < keys; first += BATCH) {
   const startMs = performance.now();
@@ -38,7 +44,10 @@ for (let first = 0; first < keys; first += BATCH) {
 console.log(`${keys} keys loaded, due in ${((dueMs - performance.now()) / 1000).toFixed(1)} s`);
 await sleep(dueMs - performance.now() - BASELINE_MS);
 
-/** Put and get of another key, one after the other, until told to stop; apart by when they began. */
+/**
+ * Latencies of a put and get on an unrelated key, split by whether they started before the
+ * deadline.
+ */
 const before: number[] = [];
 const meanwhile: number[] = [];
 let stopping = false;
@@ -57,7 +66,7 @@ const counted = await count(http);
 await sleep(dueMs - performance.now() + slowestMs + 200);
 const visible = await count(http);
 const goneMs = performance.now();
-// A watch sees the expire events as they are reaped.
+// Reaping emits expire events, so it is finished once a watch stays quiet for 300 ms.
 let reapedMs = performance.now();
 for (;;) {
   const response = await fetch(`http://${http}/watch?prefix=due`);

@@ -1,6 +1,8 @@
-// Time from the loss of the leader to the next acknowledged write through another node, under load: by
-// SIGKILL (a connection reset tells), by SIGSTOP and by links that swallow everything (nothing tells).
-// `deno task bench:failover [rounds]`.
+// Measures failover time under load: from the loss of the leader to the next write acknowledged by
+// another node. The faults are SIGKILL, which peers detect by a connection reset, and SIGSTOP and a
+// network blackhole, which they detect only by timeout.
+//
+//   deno task bench:failover [ROUNDS]
 
 import { TestCluster, type TestNode } from "../../test/support/cluster.ts";
 import { sleep } from "../support/wait.ts";
@@ -12,7 +14,7 @@ import { printTable, writeJson } from "./support/report.ts";
 const [[ROUNDS]] = numbersOf("deno task bench:failover [ROUNDS]", "20");
 const LOAD_CONNECTIONS = 8;
 
-/** Writes without pause through `nodes`, until aborted. */
+/** Writes continuously through `nodes` until aborted. */
 async function load(nodes: readonly TestNode[], signal: AbortSignal): Promise<void> {
   for (let i = 0; !signal.aborted; i++) {
     const node = nodes[i % nodes.length];
@@ -24,12 +26,12 @@ async function load(nodes: readonly TestNode[], signal: AbortSignal): Promise<vo
       });
       await response.body?.cancel();
     } catch {
-      // The node is being killed; the next one is asked.
+      // The request failed during the fault. Continue with the next node.
     }
   }
 }
 
-/** Milliseconds until a write through one of `nodes` is acknowledged. */
+/** Returns the milliseconds until any of `nodes` acknowledges a write. */
 async function nextWriteMs(nodes: readonly TestNode[], round: number): Promise<number> {
   const startMs = performance.now();
   const attempts = nodes.map(async (node) => {
@@ -44,7 +46,7 @@ async function nextWriteMs(nodes: readonly TestNode[], round: number): Promise<n
         await response.body?.cancel();
         if (response.ok) return performance.now() - startMs;
       } catch {
-        // Asked again.
+        // Retry.
       }
       if (performance.now() - startMs > 30_000) throw new Error("no write within 30 s");
     }
@@ -52,10 +54,10 @@ async function nextWriteMs(nodes: readonly TestNode[], round: number): Promise<n
   return await Promise.race(attempts);
 }
 
-/** A way to lose a leader, and to have it back. */
+/** A fault that disables the leader, and the way to heal it. */
 interface Fault {
   readonly barMs: number;
-  /** Default: one without relays. */
+  /** Cluster to use. Default: the cluster without proxies. */
   readonly cluster?: TestCluster;
   strike(leader: TestNode): Promise<void> | void;
   heal(leader: TestNode): Promise<void> | void;

@@ -1,5 +1,6 @@
-// A cluster of 8 partitions moves into one of 64 while clients write: how long no write is taken, and whether everything
-// that was acknowledged is in the new one.
+// Benchmarks a live migration with `kv follow` from a cluster of 8 partitions to one of 64.
+// Measures the write pause at cutover and verifies that the new cluster has every acknowledged
+// write.
 //
 //   deno task bench:follow [--keys 20000] [--seconds 15] [--writers 8]
 
@@ -29,12 +30,12 @@ const follow = (...more: string[]) =>
     stderr: "piped",
   }).spawn();
 
-/** What was acknowledged last, by key. */
+/** Last acknowledged value of each key. */
 const acknowledged = new Map<string, number>();
 let current: Kv | undefined = source;
 let writes = 0;
 let underWay = 0;
-/** When the new cluster acknowledged the first write. */
+/** Time at which the new cluster acknowledged its first write. */
 let resumedAt: number | undefined;
 let isOver = false;
 
@@ -45,7 +46,7 @@ async function write(writer: number): Promise<void> {
       await sleep(1);
       continue;
     }
-    // Each writer has keys of its own: the last acknowledged value is the one to be found.
+    // Writers use disjoint keys, so the last acknowledged value is the expected final value.
     const key = `k${writer + writers * Math.floor(Math.random() * keys / writers)}`;
     const value = ++writes;
     underWay++;

@@ -1,5 +1,6 @@
-// How long a queue of BullMQ takes for its jobs through the door for clients of Redis, beside Redis with each write synced.
-// The first round finds nodes that have run no script yet.
+// Measures how long BullMQ takes to process a batch of jobs through the Redis frontend, compared
+// with Redis with `appendfsync always`. The first round runs on nodes that have not executed any
+// script yet.
 //
 //   deno task bench:jobs [--jobs N] [--rounds N]
 
@@ -11,7 +12,10 @@ import { needPrograms } from "./support/programs.ts";
 import { answers, RedisServer } from "./support/redis_server.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
-/** What is used of BullMQ, which is fetched when this runs: nothing else needs it. */
+/**
+ * The subset of BullMQ's API used here. The package is imported at run time because nothing else
+ * needs it.
+ */
 interface BullMQ {
   readonly Queue: new (name: string, options: Options) => Part & {
     add(name: string, data: unknown, options: { readonly removeOnComplete: number }): Promise<Job>;
@@ -50,7 +54,7 @@ const CONCURRENCY = 50;
 
 let queues = 0;
 
-/** Has one worker do jobs that are added at the same time. Returns the time for all. */
+/** Adds all jobs concurrently and returns the time until one worker has completed them. */
 async function carryOut(port: number, jobs: number): Promise<number> {
   const name = `queue-${queues++}`;
   const options = {

@@ -1,7 +1,11 @@
-// How long puts and gets take at a share of the full rate, in an open loop: a stall shows in every request that it
-// delayed. `deno task bench:latency [--seconds N] [--share 0.3] [--against CHECKOUT]`. With --against, a cluster of that
-// checkout takes turns with this one's, half the time each, at the same rate. The task's flags of V8 keep this process
-// from collecting its old garbage meanwhile: that held up its requests for longer than the nodes do.
+// Measures put and get latency at a fraction of peak throughput. The load is open-loop, which
+// avoids coordinated omission.
+//
+//   deno task bench:latency [--seconds N] [--share 0.3] [--against CHECKOUT]
+//
+// With `--against`, a cluster from that checkout gets half of the time, at the same rate. The
+// task's V8 flags prevent old-generation collections in this process, because those pauses exceeded
+// the nodes' latency.
 
 import type { TestCluster } from "../../test/support/cluster.ts";
 import { sleep } from "../support/wait.ts";
@@ -22,10 +26,10 @@ await using versions = await startVersions(against, () => {
 });
 const clusters = Object.entries(versions.clusters);
 for (const [, cluster] of clusters) {
-  // A key that is not there is no answer to be timed.
+  // Create all keys first, so that no get returns 404.
   await fill((await cluster.leader()).http, KEYS, (i) => ({ key: `k${i}`, value: VALUE }));
 }
-/** Of each cluster under load. */
+/** Time for which each cluster is under load. */
 const ownMs = 1000 * seconds / clusters.length;
 const rows: Record<string, unknown>[] = [];
 const paths = Array.from({ length: KEYS }, (_, i) => `/key/k${i}`);

@@ -1,5 +1,6 @@
-// Measures how fast a lock goes from holder to holder: clients that all want the same one, each giving it up at once. Then
-// kills nodes under clients that count, and tells whether an increment was lost or doubled.
+// Measures the handover rate of one contended lock that each client releases immediately. Then
+// kills nodes while clients increment a counter, and verifies that no increment is lost or
+// duplicated.
 //
 //   deno task bench:locks [--seconds 5] [--rounds 3] [--clients 8] [--kills 4]
 
@@ -11,7 +12,7 @@ import { flagsOf } from "./support/numbers.ts";
 
 const HANDOVERS_PER_SECOND_MIN = 300;
 const COUNTING_CLIENTS = 64;
-/** Between a node's start and the next kill. */
+/** Delay between a node's recovery and the next kill. */
 const CALM_MS = 2000;
 
 const { seconds, rounds, clients, kills } = flagsOf({
@@ -36,7 +37,7 @@ const rates = await inTurns(rounds, {
     });
     return perSecond;
   },
-  // One after the other: a handover has to wait for one write, too.
+  // The baseline is sequential puts, because each handover also waits for one write.
   puts: async () => (await closedLoop(1, seconds, () => kv.set("beside", ++written))).perSecond,
 });
 const handoverRate = median(rates.handovers);

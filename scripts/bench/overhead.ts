@@ -1,5 +1,8 @@
-// What it costs to be looked after: puts a second with tokens, logs and metrics scraped each second, against none of
-// these, side by side; and with Deno's OpenTelemetry on top. `deno task bench:overhead [rounds] [seconds]`.
+// Measures the overhead of authentication and observability on put throughput. Compares a bare
+// cluster with one that has bearer tokens, logging and a metrics scrape every second, and with one
+// that also has OpenTelemetry.
+//
+//   deno task bench:overhead [ROUNDS [SECONDS]]
 
 import { createHash } from "node:crypto";
 import { until } from "../support/wait.ts";
@@ -13,7 +16,7 @@ import { printTable, writeJson } from "./support/report.ts";
 const [[ROUNDS], [SECONDS]] = numbersOf("deno task bench:overhead [ROUNDS [SECONDS]]", "6", "4");
 const CONNECTIONS = 64;
 const SCRAPE_MS = 1000;
-/** Until the code under load is compiled; measured cold, one variant or the other seemed faster by a quarter. */
+/** Duration of the JIT warm-up. Without it, results varied by 25% in either direction. */
 const WARM_SECONDS = 3;
 const TOKEN = "t".repeat(40);
 
@@ -61,7 +64,7 @@ const VARIANTS: readonly Variant[] = [
 ];
 const AUTHORIZATION = { authorization: `Bearer ${TOKEN}` };
 
-/** The node that takes a write for `key` without forwarding it. */
+/** Returns the node that accepts a write to `key` without forwarding it. */
 function leaderOf(cluster: TestCluster, key: string): Promise<TestNode> {
   return until("a leader", 20_000, async () => {
     for (const node of cluster.nodes) {
@@ -82,7 +85,7 @@ async function scrapeAll(cluster: TestCluster): Promise<void> {
   }));
 }
 
-/** Puts a second. */
+/** Returns the variant's throughput in puts per second. */
 async function measure({ name, flags, env, scrape }: Variant): Promise<number> {
   await using cluster = TestCluster.start({ nodes: 3, flags, env });
   await cluster.ready();
@@ -98,7 +101,7 @@ async function measure({ name, flags, env, scrape }: Variant): Promise<number> {
       headers: ["content-type: text/plain", `authorization: Bearer ${TOKEN}`],
     });
   await load(WARM_SECONDS);
-  // Waited for: the nodes end right after the last one.
+  // Pending scrapes must finish before the cluster is stopped.
   const scrapes: Promise<void>[] = [];
   const timer = scrape ? setInterval(() => scrapes.push(scrapeAll(cluster)), SCRAPE_MS) : undefined;
   const { perSecond, failed } = await load(SECONDS);

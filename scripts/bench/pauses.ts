@@ -1,6 +1,8 @@
-// How long the state machine of a partition with a great many keys holds up the event loop at a time: while keys come,
-// are replaced and are removed, without and with a snapshot under way. `deno task bench:pauses [KEYS] [VALUE_BYTES]`.
-// Counts the main thread's own processor time, so that other processes do not show. Linux.
+// Measures how long the state machine of a very large partition blocks the event loop during
+// inserts and overwrites, with and without a snapshot in progress. Counts only the main thread's
+// CPU time, so other processes do not affect the result. Linux only.
+//
+//   deno task bench:pauses [KEYS] [VALUE_BYTES]
 
 import { numbersOf } from "./support/numbers.ts";
 import { printTable, writeJson } from "./support/report.ts";
@@ -12,7 +14,7 @@ const [[KEYS], [VALUE_BYTES]] = numbersOf(
   "10000000",
   "128",
 );
-/** What is applied before other work gets its turn. */
+/** Number of changes applied between yields to the event loop. */
 const CHANGES_A_STEP = 100;
 const SNAPSHOT_SLICE_MS = 1;
 
@@ -20,14 +22,14 @@ const schedule = Deno.openSync("/proc/thread-self/schedstat");
 const scratch = new Uint8Array(64);
 const decoder = new TextDecoder();
 
-/** Processor time of this thread. */
+/** Returns the CPU time of this thread. */
 function threadMs(): number {
   schedule.seekSync(0, Deno.SeekMode.Start);
   const length = schedule.readSync(scratch) ?? 0;
   return parseInt(decoder.decode(scratch.subarray(0, length))) / 1e6;
 }
 
-/** Steps of one kind of work. */
+/** Collects the step durations of one workload. */
 class Steps {
   readonly #ms: number[] = [];
 
@@ -53,7 +55,7 @@ class Steps {
 
 const KEY_LENGTH = 16;
 const TYPE = new TextEncoder().encode("text/plain");
-/** Key | type | value as value.ts has it. */
+/** Encoded key, content type and value, in the layout of `value.ts`. */
 const bytes = new Uint8Array(KEY_LENGTH + TYPE.length + 5 + VALUE_BYTES);
 bytes.set(TYPE, KEY_LENGTH);
 new DataView(bytes.buffer).setUint32(KEY_LENGTH + TYPE.length + 1, VALUE_BYTES);
@@ -80,7 +82,7 @@ const records = new Records();
 let revision = 0;
 const rows: Record<string, unknown>[] = [];
 
-/** Runs `count` changes in steps, with `beside` in each of them. */
+/** Applies `count` changes in timed steps, and calls `beside` once per step. */
 function run(what: string, count: number, change: (i: number) => void, beside = () => {}): void {
   const steps = new Steps();
   for (let at = 0; at < count; at += CHANGES_A_STEP) {

@@ -1,8 +1,16 @@
-// Pontoon against etcd on the same machine: three nodes each, durable puts and linearizable gets of one
-// 128-byte value at 1, 64 and 256 connections, load to the leader, alternating rounds, medians. Pontoon's puts over
-// 100,000 random keys are a row of their own, beside etcd's puts of one key, since its load generator repeats one
-// request. So are `ceiling` and Deno KV. "One process" is what programs do: many calls in flight through the SDK, beside
-// as many streams over one connection. `deno task bench:peers [rounds] [seconds]`.
+// Compares Pontoon with etcd on the same machine, with three nodes each. Measures durable puts and
+// linearizable gets of one 128-byte value, sent to the leader over 1, 64 and 256 connections.
+// Reports the median of alternating rounds.
+//
+// Additional rows:
+//
+// - Puts to 100,000 random keys. These are compared with etcd's single-key puts, because its load
+//   generator repeats one request.
+// - "One process": concurrent calls through the SDK, compared with as many gRPC streams on one
+//   connection.
+// - The no-consensus baseline (`ceiling.ts`) and Deno KV.
+//
+// Usage: `deno task bench:peers [ROUNDS [SECONDS [CONNECTIONS,…]]]`.
 
 import { freePorts } from "../support/ports.ts";
 import { until } from "../support/wait.ts";
@@ -29,20 +37,20 @@ const RANDOM_KEYS = Array.from({ length: 100_000 }, (_, i) => `/key/r${i}`);
 
 needPrograms("nghttp2-client", "h2load");
 
-/** One system that can be loaded. */
+/** A system under test. Each method returns operations per second. */
 interface Contender {
   readonly name: string;
   put(connections: number): Promise<number>;
   get(connections: number): Promise<number>;
-  /** Puts over many keys. */
+  /** Measures puts to many random keys. */
   putRandom?(connections: number): Promise<number>;
-  /** Calls in flight from one process, as programs have them. */
+  /** Measures concurrent puts from a single client process. */
   putFromOne?(inFlight: number): Promise<number>;
   getFromOne?(inFlight: number): Promise<number>;
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-/** Node's: what programs use most. */
+/** SDK load generator. It runs on Node, the most common runtime for applications. */
 const loader = hasPrograms("node") ? await ClientLoader.prepare(false) : undefined;
 const files = Deno.makeTempDirSync({ prefix: "pontoon-bench-" });
 const valueFile = `${files}/value`;
@@ -64,7 +72,8 @@ function httpContender(
       headers: put ? ["content-type: text/plain"] : [],
     });
     if (result.failed > 0) throw new Error(`${name}: ${result.failed} requests failed`);
-    // Leaders move while a young cluster finds its balance: what was forwarded is not what is asked.
+    // Leadership can move while a new cluster rebalances. Repeat the run then, because requests
+    // were forwarded.
     return await url() === target ? result.perSecond : load(connections, put);
   };
   return {
@@ -169,12 +178,12 @@ const baselines = [
   () => startDenoKv("Deno KV, memory", ":memory:"),
 ];
 
-/** system|operation|connections -> rates. */
+/** Rate of each round, keyed by "system|operation|connections". */
 const rates = new Map<string, number[]>();
 
 async function measure(start: () => Promise<Contender>): Promise<void> {
   await using contender = await start();
-  // A server that has just started is still compiling its code; one in use has done so long ago.
+  // Warm up the JIT, so that the results represent a long-running server.
   for (const operation of ["put", "get"] as const) await contender[operation](WARM_UP_CONNECTIONS);
   for (const connections of CONNECTIONS) {
     for (const operation of ["put", "get", "putRandom", "putFromOne", "getFromOne"] as const) {

@@ -1,5 +1,7 @@
-// What durability costs: writes a second of one node and of three, synced as they are acknowledged, without
-// the sync, and without a log at all. `deno task bench:persistence [rounds] [seconds]`.
+// Measures the cost of durability: write throughput of one and three nodes with fsync, without
+// fsync, and without a log.
+//
+//   deno task bench:persistence [ROUNDS [SECONDS]]
 
 import { TestCluster } from "../../test/support/cluster.ts";
 import { h2load } from "./support/h2load.ts";

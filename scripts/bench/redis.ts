@@ -1,9 +1,11 @@
-// SET and GET through the door for clients of Redis, beside Redis itself and a three-node etcd (one key, by gRPC, as many
-// requests at a time) on the same machine: each system by turns, all of them running all the time.
+// Compares SET and GET through the Redis frontend with Redis and with a three-node etcd (one key,
+// over gRPC, at the same concurrency). All systems run throughout on the same machine and are
+// loaded in turn.
 //
 //   deno task bench:redis [--rounds N] [--seconds N] [--pipelines 1,16,64] [--partitions 8]
 //
-// With a single partition its leader is asked: redis-benchmark takes no cluster in which only one node has slots.
+// With a single partition, the load goes directly to the leader, because
+// `redis-benchmark --cluster` rejects a cluster in which only one node has slots.
 
 import { cpuMs, TestCluster } from "../../test/support/cluster.ts";
 import { until } from "../support/wait.ts";
@@ -22,9 +24,9 @@ const KEYS = 100_000;
 
 interface Target {
   readonly name: string;
-  /** Puts load on it for about as long. */
+  /** Loads the system for approximately `seconds`. */
   load(test: Test, pipeline: number, seconds: number): Promise<Loaded>;
-  /** Its processes, by what they are. */
+  /** Process IDs by name. */
   readonly pids: ReadonlyMap<string, number>;
 }
 
@@ -37,7 +39,7 @@ interface Loaded {
 
 interface Measured {
   readonly perSecond: number;
-  /** Processor time of each process, microseconds an operation. */
+  /** CPU time of each process in microseconds per operation. */
   readonly cpuUs: ReadonlyMap<string, number>;
 }
 

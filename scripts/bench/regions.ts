@@ -1,5 +1,5 @@
-// A node in each of three regions, and a program beside each: what reads, lists and writes take there, with a copy in the
-// program's memory and without one, on links that lose nothing and on such that lose packets.
+// Simulates three regions with one node and one client each. Measures the latency of reads, scans
+// and writes with and without a client-side cache, on links with and without packet loss.
 //
 //   deno task bench:regions [--away-ms 80] [--calls 15] [--partitions 8]
 
@@ -12,13 +12,13 @@ import { RelayedCluster } from "./support/relayed.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
 const KEYS = 1000;
-/** Calls in which a client learns which node is near. */
+/** Number of warm-up calls, during which the client learns which node is nearest. */
 const FIRST_CALLS = 10;
 const STALE = { consistency: "stale" } as const;
 const flags = flagsOf({ "away-ms": 80, calls: 15, partitions: 8 });
 const { "away-ms": awayMs, calls, partitions } = flags;
 
-/** Of a program that is as far from all nodes but `near` as these are from each other. */
+/** Returns a `fetch` that adds the inter-region delay and loss for every node except `near`. */
 function farFetch(near: string, lossChance: number): typeof fetch {
   return async (input, init) => {
     const isNear = new URL(String(input)).host === near;
@@ -37,7 +37,10 @@ async function time(count: number, call: (i: number) => Promise<unknown>): Promi
   return ms < 1 ? `${(1000 * ms).toPrecision(2)} us` : `${ms.toPrecision(3)} ms`;
 }
 
-/** Everything that a program in one region does. `repeats`: of reads, which memory answers too fast for a few. */
+/**
+ * Measures one region's client. `repeats` is the number of stale gets, which must be large if they
+ * are cached.
+ */
 async function measure(kv: Kv, region: string, repeats: number): Promise<Record<string, string>> {
   const list = async () => {
     for await (const _ of kv.list({ prefix: "config/1" }, STALE));
@@ -51,7 +54,10 @@ async function measure(kv: Kv, region: string, repeats: number): Promise<Record<
   };
 }
 
-/** From an acknowledged write elsewhere until a stale read of `kv` shows it. */
+/**
+ * Returns the median delay from an acknowledged write by `writer` until a stale read by `kv` sees
+ * it.
+ */
 async function changeSeen(writer: Kv, kv: Kv, key: string): Promise<string> {
   const times: number[] = [];
   for (let i = 0; i < 8; i++) {
@@ -75,7 +81,7 @@ for (const lossChance of [0, 0.01]) {
   await cluster.ready(120_000);
   const hosts = cluster.nodes.map(({ http }) => http);
   const programs = await Promise.all(
-    // The nearest first: a program asks that one until it knows better.
+    // List the nearest node first, because the client uses it until it has measured the others.
     hosts.map((near) =>
       connect([near, ...hosts.filter((host) => host !== near)], {
         fetch: farFetch(near, lossChance),

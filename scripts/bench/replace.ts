@@ -1,6 +1,8 @@
-// Replaces every node's disk in turn under load, as fast as the nodes say that it may be done: is anything lost, and how
-// long does a partition take no writes? `deno task bench:replace`. Once with nodes that keep their addresses, once with
-// nodes that get new ones, as a StatefulSet's pods do.
+// Replaces each node's disk in turn under load, as fast as the health endpoints allow. Reports lost
+// writes and the longest write outage of any partition. It runs once with stable addresses and once
+// with new addresses, as in a StatefulSet.
+//
+//   deno task bench:replace
 
 import { freePorts } from "../support/ports.ts";
 import { until } from "../support/wait.ts";
@@ -11,11 +13,11 @@ const PARTITIONS = 8;
 const KEYS = 32;
 const TIMEOUT_MS = 90_000;
 
-/** Writes ascending numbers to keys of every partition, one after the other to each. */
+/** Writes increasing numbers to keys across the partitions, with one sequential writer per key. */
 class Load {
-  /** The last number that was acknowledged, by key. */
+  /** Last acknowledged number of each key. */
   readonly acknowledged = new Map<string, number>();
-  /** Longest time without an acknowledged write, by partition. */
+  /** Longest gap between acknowledged writes of each partition. */
   readonly gapsMs = new Map<string, number>();
   readonly #lastMs = new Map<string, number>();
   readonly #abort = new AbortController();
@@ -39,7 +41,7 @@ class Load {
         this.acknowledged.set(key, number);
         this.#count(response.headers.get("pontoon-partition") ?? "");
       } catch {
-        // The node is going: the next number goes to another one.
+        // The node is going down. The next write goes to another node.
       }
     }
   }
@@ -68,7 +70,10 @@ async function says(node: TestNode, what: "ready" | "stoppable"): Promise<boolea
   }
 }
 
-/** The node with an empty directory, at its old addresses or at others. */
+/**
+ * Wipes the node's data directory and returns its replacement, with new addresses if `isMoved` is
+ * set.
+ */
 function successor(node: TestNode, isMoved: boolean): TestNode {
   Deno.removeSync(node.dataDir, { recursive: true });
   if (!isMoved) return node;

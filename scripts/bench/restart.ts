@@ -1,7 +1,8 @@
-// How long a node with 1,000,000 keys of 128 bytes takes from start to ready, and what it holds resident:
-// from a snapshot and the longest log tail that the defaults allow, and from the log alone. Also what it holds at rest
-// after they were written.
-// `deno task bench:restart [keys]`.
+// Measures the restart time and memory of a node with 1,000,000 values of 128 bytes, both from a
+// snapshot plus the longest default log tail and from the log alone. Also reports its idle memory
+// after loading.
+//
+//   deno task bench:restart [KEYS]
 
 import { run } from "../support/run.ts";
 import { sleep, until } from "../support/wait.ts";
@@ -18,20 +19,20 @@ import { SNAPSHOT_LOG_BYTES } from "../../src/base/limits.ts";
 
 const [[KEYS]] = numbersOf("deno task bench:restart [KEYS]", "1000000");
 const VALUE = "v".repeat(128);
-/** Of such a put in the log. */
+/** Size of one put in the log. */
 const LOG_BYTES_EACH = 215;
-/** A prime: as long as the number of keys is no multiple of it, its multiples reach each of them. */
+/** A prime stride, which visits every key unless the number of keys is a multiple of it. */
 const STEP = 7_368_787;
-/** A node gives unused memory back once it has been at rest for 15 s. */
+/** Idle time before memory is measured. A node releases unused memory after 15 s of idleness. */
 const REST_MS = 40_000;
 
-/** Writes the first `count` keys, each once, by way of `order`. */
+/** Writes `count` keys, mapping each index through `order`. */
 function put(http: string, count: number, order = (i: number) => i): Promise<void> {
   const keyAt = (i: number) => `key-${String(order(i)).padStart(12, "0")}`;
   return fill(http, count, (i) => ({ key: keyAt(i), value: VALUE }), 128);
 }
 
-/** Every key once, none near the one before. */
+/** Permutes key indexes so that consecutive keys are far apart. */
 function scattered(i: number): number {
   return (i * STEP) % KEYS;
 }
@@ -40,7 +41,7 @@ async function logBytes(dataDir: string): Promise<number> {
   return parseInt(await run("du", ["-sb", `${dataDir}/wal`]));
 }
 
-/** Kills the node, starts it again and measures until it is ready. */
+/** Kills and restarts the node, and measures the time until it is ready. */
 async function restart(cluster: TestCluster): Promise<{ ms: number; rss: number; peak: number }> {
   const [node] = cluster.nodes;
   await cluster.kill(node);
@@ -84,7 +85,7 @@ async function measure(
 
 await measure("snapshot + longest tail", [], async (http) => {
   await put(http, KEYS);
-  // Just short of the next snapshot.
+  // Fill the log to just below the next snapshot threshold.
   await put(http, Math.min(KEYS, Math.floor(SNAPSHOT_LOG_BYTES * 0.9 / LOG_BYTES_EACH)), scattered);
 }, "3 s, 500 MB");
 await measure("log alone", ["--snapshot-log-bytes", String(2 ** 40)], async (http) => {

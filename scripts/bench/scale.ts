@@ -1,6 +1,8 @@
-// What many partitions cost and give on three nodes: puts and linearizable gets with 1 to 256 partitions,
-// each key sent to its leader and to any node; what idle groups cost; what adding a node costs under load.
-// `deno task bench:scale [PART…] [options]`.
+// Measures how three nodes scale with 1 to 256 partitions: throughput of puts and linearizable gets
+// sent to the leader or to any node, the cost of idle groups, and the impact of adding a node under
+// load.
+//
+//   deno task bench:scale [PART…] [options]
 
 import { sleep, until } from "../support/wait.ts";
 import { cpuMs, residentBytes, type TestCluster } from "../../test/support/cluster.ts";
@@ -39,22 +41,25 @@ needPrograms("wrk", "wrk");
 
 interface Rate {
   readonly perSecond: number;
-  /** Over the rate of one group, each key to its leader, measured right before. */
+  /** Ratio to the rate of a single partition loaded through its leader, measured just before. */
   readonly ratio: number;
-  /** The same, if the busiest node's processor time bounded both. */
+  /** The same ratio if both rates were limited only by the CPU time of the busiest node. */
   readonly cpuRatio: number;
 }
 
-/** partitions|connections|target|operation -> of each round. */
+/** Result of each round, keyed by "partitions|connections|target|operation". */
 const rates = new Map<string, Rate[]>();
 
-/** Beside a cluster of one group, by turns: the machine's pace changes within a minute. */
+/**
+ * Measures in alternation with a single-partition cluster, because machine speed varies within a
+ * minute.
+ */
 async function measureThroughput(partitions: number): Promise<void> {
   await using cluster = await startEven(partitions);
   await using single = partitions === 1 ? undefined : await startEven(1);
   const keysOf = async (one: TestCluster) => {
     const keys = await keysByLeader(one.nodes[0]);
-    // No get finds a key absent, however few of them a walk came by.
+    // Create all keys first, so that no get returns 404.
     const all = [...keys.values()].flat();
     await fill(one.nodes[0].http, all.length, (i) => ({ key: all[i], value: VALUE }));
     return keys;

@@ -1,5 +1,6 @@
-// Lists over many partitions, whose leaders are on three nodes: ten keys, and all of them. With --against, a cluster of
-// that checkout takes turns with this one's, and the table has what this one does in times of the other.
+// Benchmarks multi-partition scans on three nodes: a page of ten keys, all keys, and a count. With
+// `--against`, rounds alternate with a cluster from that checkout, and the table includes the
+// ratios.
 //
 //   deno task bench:scans [--partitions 8,64,1024] [--against CHECKOUT]
 
@@ -14,7 +15,7 @@ const KEYS = 5_000;
 const ROUNDS = 6;
 const VALUE = "v".repeat(100);
 const CONNECTIONS = 8;
-/** Of each round. */
+/** Duration of each round. */
 const SECONDS = 0.7;
 const LISTS = {
   "10 keys": "limit=10&start=k02",
@@ -28,7 +29,7 @@ async function measure({ nodes }: TestCluster, query: string) {
     if (!response.ok) throw new Error(`${response.status} ${await response.text()}`);
     await response.arrayBuffer();
   };
-  /** Processor time of all nodes. */
+  /** Returns the total CPU time of all nodes. */
   const used = () => nodes.reduce((sum, { process }) => sum + cpuMs(process!.pid), 0);
   const times: number[] = [];
   for (let i = 0; i < 10; i++) times.push(await timeMs(list));

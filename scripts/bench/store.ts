@@ -1,12 +1,12 @@
-// What the state machine of a data partition costs by itself: apply, replay, memory, image encode and
-// load, over random keys and 128-byte values. One process, no disk, no network.
+// Microbenchmark of a data partition's state machine, without disk or network. Measures apply,
+// replay, memory use, and snapshot encoding and loading, with random keys and 128-byte values.
 //
 //   deno task bench:store [--keys N] [--json]
 //
-// The task gives V8 the heap settings of a node. By default it lets the old generation double before it
-// collects, which under overwrites cost 1,300 MB for a million keys where --heap-growing-percent=50 keeps
-// 670 and 20 keeps 540; with 20, the 99th percentile of a lightly loaded node is half as long again (see
-// scripts/support/node_flags.ts).
+// The task uses a node's V8 heap settings (see `scripts/support/node_flags.ts`). By default V8 lets
+// the old generation double between collections, which takes 1,300 MB for a million keys under
+// overwrites. `--heap-growing-percent=50` takes 670 MB. A value of 20 takes 540 MB, but raises the
+// p99 latency of a lightly loaded node by half.
 
 import { NODE_V8_FLAGS } from "../support/node_flags.ts";
 import { quantile } from "./support/measure.ts";
@@ -22,7 +22,7 @@ import {
 const VALUE_SIZE_BYTES = 128;
 const PERCENTILE_BATCH = 1000;
 
-/** A small seeded generator (sfc32), so that every run does the same work. */
+/** Returns a seeded sfc32 generator, so that every run does the same work. */
 function generator(seed: number): () => number {
   let a = seed, b = 0x9e3779b9, c = 0x243f6a88, d = 1;
   const next = () => {
@@ -73,8 +73,10 @@ function report(what: string, value: number, unit: string): void {
   rows.push({ what, value: Math.round(value * 100) / 100, unit });
 }
 
-/** Applies `count` entries made in slices, timing apply alone. Returns µs per entry in all, and the
- * 99th percentile over slices. */
+/**
+ * Applies `count` entries in batches from `make`, timing only the apply. Returns the mean time per
+ * entry and the 99th percentile of the batch means, in microseconds.
+ */
 function drive(store: Store, from: number, count: number, make: () => Uint8Array[]) {
   let index = from;
   let totalMs = 0;
@@ -108,7 +110,7 @@ function main(): void {
   for (let round = 0; round < 10; round++) for (const envelope of sample) encodeEnvelope(envelope);
   report("encode a put", (performance.now() - encodeStartMs) * 1000 / (10 * sample.length), "us");
 
-  // Every key once, in random order, then as many random overwrites.
+  // Insert every key once in random order, then perform the same number of random overwrites.
   const store = new Store();
   const order = Uint32Array.from({ length: keys }, (_, i) => i);
   for (let i = keys - 1; i > 0; i--) {
@@ -166,7 +168,7 @@ function main(): void {
   else for (const { what, value, unit } of rows) console.log(`${what.padEnd(44)} ${value} ${unit}`);
 }
 
-/** Loads the image in a process of its own, whose memory then holds nothing else. */
+/** Loads the snapshot in a child process, so that its memory use is measured in isolation. */
 function loadedElsewhere(chunks: readonly Uint8Array[], hash: string): Row[] {
   const path = Deno.makeTempFileSync({ prefix: "pontoon-image-" });
   try {
@@ -187,7 +189,7 @@ function loadedElsewhere(chunks: readonly Uint8Array[], hash: string): Row[] {
   }
 }
 
-/** The child's side of {@linkcode loadedElsewhere}: prints its rows. */
+/** Runs in the child process of {@linkcode loadedElsewhere} and prints its result rows. */
 function load(path: string, hash: string): void {
   const file = Deno.openSync(path);
   const store = new Store();
@@ -217,7 +219,7 @@ function load(path: string, hash: string): void {
   console.log(JSON.stringify(rows));
 }
 
-/** Puts of one session with 64 writes in flight. */
+/** Returns a generator of put batches for one session with 64 writes in flight. */
 function sessionSlices(keys: number): () => Uint8Array[] {
   let sequence = 0;
   return () =>

@@ -1,5 +1,5 @@
-// What scans and watches cost: records a second through GET /keys, and 5,000 idle watchers in memory and
-// CPU beside as many streams of a bare Deno.serve.
+// Benchmarks scans and watches: records per second through `GET /keys`, and the memory and CPU use
+// of 5,000 idle watchers compared with as many streams from a bare `Deno.serve`.
 //
 //   deno run -A scripts/bench/streams.ts [--watchers 5000] [--records 200000] [--nodes 3] [--json]
 
@@ -12,7 +12,7 @@ import { flagsOf } from "./support/numbers.ts";
 import { Background } from "./support/programs.ts";
 
 const VALUE = "v".repeat(128);
-/** How long idle streams are watched. */
+/** Duration of each idle measurement. */
 const IDLE_MS = 20_000;
 const OPENING_AT_ONCE = 100;
 
@@ -22,7 +22,7 @@ interface Row {
   readonly unit: string;
 }
 
-/** Records a second of one scan as lines, counted by their breaks only. */
+/** Returns the records per second of one NDJSON scan. Counts newlines without parsing. */
 async function scanRate(http: string, query: string, records: number): Promise<number> {
   const startMs = performance.now();
   const response = await fetch(`http://${http}/keys?${query}`, {
@@ -36,7 +36,10 @@ async function scanRate(http: string, query: string, records: number): Promise<n
   return records * 1000 / (performance.now() - startMs);
 }
 
-/** Opens idle streams by hand: a fetch for each would cost this process more than it costs the server. */
+/**
+ * Opens idle watches on raw TCP connections, because `fetch` would cost more than the server under
+ * test.
+ */
 async function openStreams(address: string, count: number): Promise<Deno.Conn[]> {
   const [hostname, port] = address.split(":");
   const request = new TextEncoder().encode(
@@ -56,7 +59,7 @@ async function openStreams(address: string, count: number): Promise<Deno.Conn[]>
   return connections;
 }
 
-/** Takes whatever comes, so that the server never waits for us. */
+/** Reads and discards all data, so that the server never sees backpressure. */
 function drain(connections: readonly Deno.Conn[]): void {
   for (const connection of connections) {
     const buffer = new Uint8Array(4096);
@@ -86,7 +89,7 @@ async function idleCost(what: string, pid: number, address: string, count: numbe
   return rows;
 }
 
-/** As many streams from nothing but Deno.serve, each told something as often as a watcher is. */
+/** Baseline server: plain `Deno.serve` streams that get events as often as an idle watcher does. */
 const BARE_SERVER = `
 const text = new TextEncoder().encode("event: progress\\nid: AAAA\\ndata: {}\\n\\n");
 const open = new Set();

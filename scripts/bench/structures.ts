@@ -1,6 +1,6 @@
-// Structures of Redis clients with very many members: commands a second through the door beside structures with 1,000, in
-// turns, and what a member costs. Then how long such partitions take to come from a snapshot, and to another node, beside one
-// of plain keys.
+// Benchmarks large Redis collections. Compares their command throughput with collections of 1,000
+// members, and reports the memory per member. Then compares their snapshot load and replica move
+// times with those of plain keys.
 
 import { Redis } from "ioredis";
 import { residentBytes, TestCluster } from "../../test/support/cluster.ts";
@@ -12,23 +12,25 @@ import { printTable, writeJson } from "./support/report.ts";
 const FEW = 1_000;
 const IN_FLIGHT = 50;
 const ROUNDS = 3;
-/** Members that a command adds, and commands in a pipeline, while a structure is filled. */
+/** Members per command and commands per pipeline while a collection is filled. */
 const ADDED = 200;
 const PIPELINE = 20;
 
 type Words = (string | number)[];
 
 interface Kind {
-  /** Adds members from `i` on. */
+  /** Returns the arguments that add member `i`. */
   fill(i: number): Words;
-  /** Entries of a stream come one by one. */
+  /** Whether a command can add only one member, as for streams. */
   readonly addsOne?: boolean;
   readonly commands: Readonly<Record<string, (count: number) => Words>>;
 }
 
 const any = (count: number) => Math.floor(Math.random() * count);
 
-/** The words after a command's name and key. */
+/**
+ * Workloads by collection type. The functions return the arguments after the command name and key.
+ */
 const KINDS: Readonly<Record<string, { readonly name: string } & Kind>> = {
   zset: {
     name: "ZADD",
@@ -61,7 +63,7 @@ const KINDS: Readonly<Record<string, { readonly name: string } & Kind>> = {
     name: "SADD",
     fill: (i) => [`member:${i}`],
     commands: {
-      // Always new ones: soon there would be nothing to write.
+      // Always add a new member, because adding an existing one writes nothing.
       SADD: () => [`member:${any(1e12)}`],
       SISMEMBER: (count) => [`member:${any(count)}`],
     },
@@ -77,7 +79,7 @@ const KINDS: Readonly<Record<string, { readonly name: string } & Kind>> = {
   },
 };
 
-/** Without a key the members are keys themselves. */
+/** Adds `count` members to `key`. Without a key, the members are written as top-level keys. */
 async function fill(
   redis: Redis,
   key: string | undefined,

@@ -1,6 +1,6 @@
-// What it costs that a transaction spans partitions: latency beside a put's, and the rate over 64 connections beside
-// transactions of the same size in one partition, and beside those of a three-node etcd, which has one log for all.
-// Everything takes turns, so that the ratios hold on a busy machine.
+// Measures the cost of cross-partition transactions. Compares their latency with a put, and their
+// throughput over 64 connections with single-partition transactions and with a three-node etcd. The
+// Pontoon workloads alternate, so their ratios hold on a busy machine.
 //
 //   deno task bench:transactions-across [--seconds 3] [--rounds 5]
 
@@ -18,16 +18,19 @@ const PARTITIONS = 8;
 const DOCUMENTS = 4000;
 const LATENCIES = 200;
 const VALUE = "v".repeat(128);
-/** How much longer than a put a transaction over three partitions may take. */
+/** Maximum ratio of a three-partition transaction's latency to that of a put. */
 const LATENCY_MAX = 2.5;
-/** It reaches at least this share of the rate within one. */
+/** Minimum ratio of cross-partition to single-partition throughput. */
 const RATE_MIN = 1 / 3;
 
 function put(key: string) {
   return { op: "put", key, value: VALUE };
 }
 
-/** Three keys each, of one partition or, as a rule, of three. */
+/**
+ * Builds transaction bodies with three keys each. Keys without a hash tag usually fall in three
+ * partitions.
+ */
 function documents(keysOf: (number: number) => readonly string[]): string[] {
   return Array.from({ length: DOCUMENTS }, (_, i) => JSON.stringify({ then: keysOf(i).map(put) }));
 }
@@ -49,7 +52,8 @@ needPrograms("wrk", "wrk");
 await using cluster = TestCluster.start({ nodes: 3, partitions: PARTITIONS });
 await cluster.ready(120_000);
 const [{ http: host }] = cluster.nodes;
-// A node loads its schemas for the first transaction, and may lose its leaderships meanwhile.
+// The first transaction makes the node load its schemas, which can stall it long enough to lose
+// leadership.
 await send(`http://${host}/txn`, "POST", BODIES["over three"][0]);
 await cluster.ready(120_000);
 
@@ -59,7 +63,7 @@ const latencies = () =>
     puts: () => timeMs(() => send(`http://${host}/key/p${sent++}`, "PUT", VALUE)),
     spans: () => timeMs(() => send(`http://${host}/txn`, "POST", BODIES["over three"][sent++])),
   });
-// What is measured is compiled by then.
+// Warm up the JIT.
 for (let i = 0; i < 3; i++) await latencies();
 const { puts, spans } = await latencies();
 const latencyRatio = median(spans) / median(puts);

@@ -1,47 +1,57 @@
-// Notices the end, or the interruption, of an npm launcher above `deno task`. Started as
-// `npx -y deno task cluster` the runner has above it the task, a shell and npx, and a signal to npx never gets
-// further than the shell. Never asks to stop because of a reading that failed.
+// Detects when the npm launcher above `deno task` exits or is interrupted. Under
+// `npx -y deno task cluster`, the runner's ancestors are the task, a shell and npx, and a signal
+// sent to npx does not get past the shell. A failed read of the process table never triggers a
+// stop.
 
 import { basename } from "node:path";
 import { type ProcessInfo, readArguments, readProcesses } from "./process_table.ts";
 
 const POLL_INTERVAL_MS = 400;
-/** deno task, npm's starter of deno, a shell, npx: higher levels belong to other programs. */
+/**
+ * Maximum number of ancestors to inspect: the task, npm's Deno wrapper, a shell and npx, plus one
+ * spare.
+ */
 const LEVELS_MAX = 5;
-/** Silence longer than this means that the machine, or this process, was paused in between. */
+/** A longer gap between polls means that the machine or this process was paused. */
 const PAUSE_MS = 5000;
-/** Wall and monotonic clock drift this far apart only by a suspended machine or a clock that was set. */
+/** Drift between the wall and monotonic clocks that indicates a suspend or a clock change. */
 const CLOCK_JUMP_MS = 1000;
 const LAUNCHERS = new Set(["npm", "npx", "pnpm", "yarn", "bun", "bunx"]);
 const SHELLS = new Set(["sh", "dash", "bash"]);
 const BETWEEN = new Set(["deno", "node", ...SHELLS]);
 
-/** A process above the runner whose end ends the runner. */
+/** An ancestor process whose exit stops the runner. */
 export interface Ancestor {
   readonly pid: number;
   readonly parentPid: number;
   readonly program: "launcher" | "shell" | "other";
 }
 
-/** The program's name; a launcher script that node runs counts as the program. */
+/** Returns the program's name. For a launcher script run by Node, returns the launcher's name. */
 function programName(args: readonly string[]): string {
-  // npm names itself "npm exec deno …", all in one argument.
+  // npm sets its process title to "npm exec deno …" as a single argument.
   const name = basename(args[0]?.split(" ")[0] ?? "");
   if (name !== "node") return name;
   const script = basename(args[1] ?? "").replace(/\.[cm]?js$/, "").replace(/-cli$/, "");
   return LAUNCHERS.has(script) ? script : name;
 }
 
-/** What part the process with these arguments plays; undefined if it is none of a launcher's chain. */
+/**
+ * Classifies a process by its arguments. Returns undefined if it cannot be part of a launcher
+ * chain.
+ */
 export function programOf(args: readonly string[]): Ancestor["program"] | undefined {
   const name = programName(args);
   if (LAUNCHERS.has(name)) return "launcher";
-  // An interactive shell has no command; who starts a launcher by hand may leave it running.
+  // A shell without `-c` is interactive and ends the chain, because the cluster may outlive it.
   if (SHELLS.has(name)) return args[1] === "-c" ? "shell" : undefined;
   return BETWEEN.has(name) ? "other" : undefined;
 }
 
-/** The chain from `pid` up to the npm launcher; empty if there is none above it. */
+/**
+ * Returns the ancestors from `pid` up to the npm launcher, or an empty array if there is no
+ * launcher.
+ */
 export async function findLauncherChain(pid: number): Promise<Ancestor[]> {
   const chain: Ancestor[] = [];
   for (let level = 0; level < LEVELS_MAX && pid > 1; level++) {
@@ -57,10 +67,11 @@ export async function findLauncherChain(pid: number): Promise<Ancestor[]> {
 }
 
 /**
- * Judges successive readings of a launcher's chain.
+ * Compares successive snapshots of the launcher chain to detect an exit or an interrupt.
  *
- * An interrupt sent to npx is passed on to its shell, and a POSIX shell keeps it until its command ends,
- * which is never. All that shows is that the shell, asleep since it started that command, woke up once.
+ * npx forwards an interrupt to its shell, but a POSIX shell defers it until its command exits,
+ * which never happens here. The only visible effect is one extra voluntary context switch of the
+ * otherwise sleeping shell.
  */
 export class ChainJudge {
   readonly #chain: readonly Ancestor[];
@@ -71,16 +82,17 @@ export class ChainJudge {
   }
 
   /**
-   * @param table what the system says now
-   * @param undisturbed false if something else may have woken every process since the last reading
-   * @returns why to stop; undefined if there is no reason.
+   * Returns the reason to stop, or undefined to keep running.
+   *
+   * @param table The current process table.
+   * @param undisturbed False if a pause may have woken the processes since the previous snapshot.
    */
   judge(table: ReadonlyMap<number, ProcessInfo>, undisturbed: boolean): string | undefined {
     const last = this.#last;
     this.#last = table;
     for (const { pid, parentPid, program } of this.#chain) {
       const info = table.get(pid);
-      // The launcher itself may be handed to another parent by a shell that ends: it runs on.
+      // The launcher itself may be reparented when its own shell exits, and it keeps running then.
       const moved = program !== "launcher" && info?.parentPid !== parentPid;
       if (info === undefined || !info.alive || moved) {
         return "the command that started this is gone";
@@ -96,7 +108,7 @@ export class ChainJudge {
   }
 }
 
-/** Tells whether the machine or this process was stopped for a while between two calls. */
+/** Detects whether the machine or this process was paused between two calls. */
 class PauseDetector {
   #monotonicMs = performance.now();
   #wallMs = Date.now();
@@ -120,8 +132,9 @@ class PauseDetector {
 }
 
 /**
- * Calls `onGone` once, with the reason, when the npm launcher above `parentPid`, if any, ends or, with `infers`, seems to
- * have been interrupted. Does not keep this process alive.
+ * Calls `onGone` once, with a reason, when the npm launcher above `parentPid` exits or, if `infers`
+ * is set, appears to have been interrupted. Does nothing without a launcher, and does not keep this
+ * process alive.
  */
 export async function watchLauncher(
   parentPid: number,

@@ -1,13 +1,14 @@
-// The nodes of one local cluster and what is known of them. Starts and stops processes; shows nothing.
+// Manages the node processes of a local cluster: starts them, polls their status and stops them. It
+// prints nothing.
 
 import { type ClusterShape, NodeProcess } from "./node_process.ts";
 import type { NodeSpec } from "./options.ts";
 import { type Observation, observe } from "./observe.ts";
 import type { NodeState, NodeStatus } from "./status.ts";
 
-/** A node's own limit for a graceful stop is 5 s; what takes longer is killed. */
+/** Time after which a stopping node is killed. A node's own limit for a graceful stop is 5 s. */
 const STOP_TIMEOUT_MS = 8000;
-/** A node that runs, has answered before and answers nobody for this long is ended: its event loop stands still. */
+/** Time after which a previously responsive node is considered hung and is killed. */
 const STANDSTILL_MS = 10_000;
 
 export class Cluster {
@@ -15,13 +16,13 @@ export class Cluster {
   readonly #partitions: number;
   readonly #nodeOptions: readonly string[];
   readonly #onEnd: (node: NodeProcess) => void;
-  /** Names of the nodes that have answered once: from then on silence is no longer starting. */
+  /** Names of nodes that have responded since they started. The others count as still starting. */
   readonly #answered = new Set<string>();
-  /** Since when nodes have given no answer. */
+  /** Time at which each unresponsive node first failed to respond. */
   readonly #silentSinceMs = new Map<NodeProcess, number>();
   readonly #standstillMs: number;
 
-  /** Starts every node; `onEnd` is called as each of them ends, however that comes about. */
+  /** Starts every node. Calls `onEnd` whenever a node exits, for any reason. */
   constructor(
     shape: ClusterShape,
     onEnd: (node: NodeProcess) => void,
@@ -44,19 +45,19 @@ export class Cluster {
     return this.#nodes.map(({ spec }) => spec);
   }
 
-  /** Whether the node belongs to the cluster; one that was taken out may still be ending. */
+  /** Returns whether the process is a current member. A removed node may still be shutting down. */
   has(node: NodeProcess): boolean {
     return this.#nodes.includes(node);
   }
 
-  /** Starts one more node. */
+  /** Starts an additional node. */
   add(spec: NodeSpec): void {
     this.#nodes = [...this.#nodes, this.#start(spec, this.#shape([...this.specs, spec]))];
   }
 
-  /** Starts a node again that has ended. */
+  /** Restarts a node that has exited. */
   restart(node: NodeProcess): void {
-    this.#answered.delete(node.spec.name); // it may take its time to start
+    this.#answered.delete(node.spec.name); // Startup may be slow.
     const again = this.#start(node.spec, this.#shape(this.specs));
     this.#nodes = this.#nodes.map((other) => other === node ? again : other);
   }
@@ -65,7 +66,7 @@ export class Cluster {
     return { nodes, partitions: this.#partitions, nodeOptions: this.#nodeOptions };
   }
 
-  /** Takes a node out and stops its process gracefully; false if there is no such node. */
+  /** Removes a node and stops it gracefully. Returns false if there is no such node. */
   async remove(name: string): Promise<boolean> {
     const node = this.#nodes.find(({ spec }) => spec.name === name);
     if (node === undefined) return false;
@@ -78,7 +79,7 @@ export class Cluster {
     return this.#nodes.every((node) => node.end !== undefined);
   }
 
-  /** Asks every node how it is, and ends those that stand still; takes about a second at most. */
+  /** Polls every node's status and kills hung nodes. Takes at most about one second. */
   async status(): Promise<NodeStatus[]> {
     const nodes = this.#nodes;
     const observations = await Promise.all(nodes.map(({ spec }) => observe(spec.http)));
@@ -90,7 +91,10 @@ export class Cluster {
     }));
   }
 
-  /** Stops every node gracefully, in the end by force; resolves when all processes are gone. */
+  /**
+   * Stops all nodes gracefully, killing them after `STOP_TIMEOUT_MS`. Resolves when all have
+   * exited.
+   */
   async stop(): Promise<void> {
     await this.#end(this.#nodes);
   }
@@ -102,13 +106,13 @@ export class Cluster {
     clearTimeout(timer);
   }
 
-  /** Ends every node at once. What was acknowledged is on disk. */
+  /** Kills all nodes immediately. Acknowledged writes are already on disk. */
   kill(): void {
     for (const node of this.#nodes) node.kill();
   }
 
   #state(node: NodeProcess, { health }: Observation): NodeState {
-    // A node that was started again by hand answers although the process from here is gone.
+    // A node that was restarted manually responds even though our child process has exited.
     if (health !== "silent") {
       this.#answered.add(node.spec.name);
       this.#silentSinceMs.delete(node);

@@ -1,22 +1,30 @@
-// How `cluster:add` and `cluster:remove` reach the runner of a cluster: a server on this machine whose port
-// and token stand in a file that only this user can read. It starts and stops processes; which replicas go
-// where is between the caller and the nodes.
+// Control API through which `cluster:add` and `cluster:remove` reach a running `deno task cluster`.
+// The server listens on loopback, and its port and bearer token are stored in a file that only the
+// owner can read. It only starts and stops processes; the caller talks to the nodes about
+// membership.
 
 import { join } from "node:path";
 import { askLocal } from "./local_http.ts";
 import { ClusterError, type NodeSpec } from "./options.ts";
 
-/** In the cluster's directory, while its runner lives. */
+/**
+ * Name of the file with the port and token. It exists in the cluster directory while the runner is
+ * up.
+ */
 export const CONTROL_FILE = ".pontoon-control.json";
-/** A node that is to stop may take its time. */
+/** Request timeout, long enough for a graceful node shutdown. */
 const CONTROL_TIMEOUT_MS = 15_000;
 
-/** What the runner does when it is asked. */
+/** Operations that the runner exposes. */
 export interface ClusterControl {
   nodes(): readonly NodeSpec[];
-  /** Starts one more node. @throws ClusterError if there is no room for it. */
+  /**
+   * Starts an additional node.
+   *
+   * @throws ClusterError if the cluster is full or stopping, or a port is in use.
+   */
   add(): NodeSpec;
-  /** Stops a node's process and forgets the node; false if there is none of that name. */
+  /** Stops a node and removes it from the roster. Returns false if there is no such node. */
   remove(name: string): Promise<boolean>;
 }
 
@@ -47,7 +55,7 @@ async function answer(control: ClusterControl, request: Request): Promise<Respon
   }
 }
 
-/** Serves `control` until the returned function is called. */
+/** Serves `control` and returns a function that stops the server. */
 export function serveControl(dataDir: string, control: ClusterControl): () => Promise<void> {
   const token = crypto.randomUUID();
   const server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen: () => {} }, (request) => {
@@ -60,25 +68,29 @@ export function serveControl(dataDir: string, control: ClusterControl): () => Pr
   });
   const file: ControlFile = { port: server.addr.port, token };
   const path = controlPath(dataDir);
-  // Written under another name first: a reader that finds the file finds it whole.
+  // Write and rename, so that readers never see a partial file.
   Deno.writeTextFileSync(`${path}.tmp`, JSON.stringify(file), { mode: 0o600 });
   Deno.renameSync(`${path}.tmp`, path);
   return async () => {
     try {
       Deno.removeSync(path);
     } catch {
-      // The file was removed already.
+      // The file was already removed.
     }
     await server.shutdown();
   };
 }
 
-/** The running cluster of a directory, as another process reaches it. */
+/** Client for the control API of the cluster in a data directory. */
 export class RemoteControl {
   readonly #dataDir: string;
   readonly #file: ControlFile;
 
-  /** @throws ClusterError if no cluster runs there. */
+  /**
+   * Reads the control file.
+   *
+   * @throws ClusterError if no cluster is running in `dataDir`.
+   */
   constructor(dataDir: string) {
     this.#dataDir = dataDir;
     try {

@@ -1,46 +1,49 @@
-// The cluster's directory: made, marked as ours, locked against a second cluster, emptied by --fresh.
-// Never writes into, and never deletes from, a directory that doesn't bear the marker.
+// Creates, locks and (with `--fresh`) empties the data directory of a local cluster. A marker file
+// identifies the directory, and a non-empty directory without the marker is never modified.
 
 import { join } from "node:path";
 import { CONTROL_FILE } from "./control_server.ts";
 import { ClusterError, type ClusterOptions } from "./options.ts";
 
-/** Names the directory as one that `deno task cluster` made, and carries its lock. */
+/**
+ * Marker file that identifies a directory created by `deno task cluster`. It also serves as the
+ * lock.
+ */
 export const MARKER_FILE = ".pontoon-cluster";
 const MARKER_FORMAT = "pontoon-cluster";
 const MARKER_VERSION = 1;
-/** The file by whose lock a node holds its data directory. */
+/** Lock file that a running node holds in its own data directory. */
 const NODE_LOCK_FILE = "LOCK";
 
 interface Marker {
   readonly format: typeof MARKER_FORMAT;
   readonly version: number;
-  /** Nodes of the cluster; fewer of them may be no quorum. */
+  /** Number of nodes. Starting fewer might not form a quorum. */
   readonly nodes: number;
-  /** HTTP port of n1. The nodes know each other by the ports that follow from it. */
+  /** HTTP port of n1, from which the other ports are derived. */
   readonly port: number;
-  /** Numbers of the nodes, where some were added or removed; absent: 1 to `nodes`. */
+  /** Numbers of the current nodes. Default: 1 to `nodes`. */
   readonly numbers?: readonly number[];
-  /** Highest number that a node ever had: none is used twice. */
+  /** Highest node number ever assigned. Numbers are never reused. */
   readonly highest?: number;
-  /** Numbers up to this were the first nodes; others joined. */
+  /** Number of initial nodes. Nodes with higher numbers joined later. */
   readonly first?: number;
 }
 
-/** Which nodes a cluster's directory holds. */
+/** The nodes that belong to a cluster directory. */
 export interface Roster {
   readonly numbers: readonly number[];
   readonly highest: number;
-  /** Numbers up to this were the first nodes. */
+  /** Number of initial nodes. */
   readonly first: number;
 }
 
-/** The hold on a data directory; lasts until {@linkcode release} or the end of the process. */
+/** Exclusive lock on a data directory. It is held until {@linkcode release} or process exit. */
 export interface DataDirClaim {
-  /** True if an earlier cluster's data was found and kept. */
+  /** Whether data from an earlier run was found and retained. */
   readonly existing: boolean;
   readonly roster: Roster;
-  /** Notes durably which nodes there are from now on. */
+  /** Saves a new roster durably. */
   note(roster: Roster): void;
   release(): void;
 }
@@ -52,7 +55,7 @@ function isAbsent(cause: unknown): boolean {
 function readMarker(file: Deno.FsFile, path: string): Marker | undefined {
   const bytes = new Uint8Array(4096);
   const length = file.readSync(bytes) ?? 0;
-  // An empty marker is one that a start died over before it was written; nothing is in the directory yet.
+  // An empty marker is either new or left by a crash before it was written.
   if (length === 0) return undefined;
   let marker: Partial<Marker> | null;
   try {
@@ -81,7 +84,7 @@ function rosterOf(marker: Marker): Roster {
   };
 }
 
-/** The roster that is to run: the directory's, and as many more nodes as were asked for. */
+/** Returns the roster to start: the existing nodes, plus new ones if `--nodes` requests more. */
 function wantedRoster(present: Roster | undefined, { nodes, nodesGiven }: ClusterOptions): Roster {
   if (present === undefined) {
     const count = nodes.length;
@@ -111,7 +114,7 @@ function writeMarker(file: Deno.FsFile, roster: Roster, port: number): void {
   file.syncSync();
 }
 
-/** The names in the directory, or undefined if there is none. */
+/** Returns the directory's entry names, or undefined if it does not exist. */
 function entryNames(dataDir: string): string[] | undefined {
   try {
     return [...Deno.readDirSync(dataDir)].map((entry) => entry.name);
@@ -124,7 +127,9 @@ function entryNames(dataDir: string): string[] | undefined {
   }
 }
 
-/** More nodes may join a cluster, but fewer may be no quorum, and no node listens at other ports. */
+/**
+ * Throws if the options request fewer nodes, which might not form a quorum, or a different port.
+ */
 function assertSameCluster(
   marker: Marker,
   { dataDir, nodes, nodesGiven, port }: ClusterOptions,
@@ -137,7 +142,7 @@ function assertSameCluster(
   );
 }
 
-/** A node that outlived its runner may still be winding down: its lock tells. */
+/** Throws if a node's lock is held. A node that outlived its runner may still be shutting down. */
 function assertNoNodeRuns(dataDir: string, names: readonly string[]): void {
   for (const name of names) {
     const path = join(dataDir, name, NODE_LOCK_FILE);
@@ -183,7 +188,7 @@ function claim(options: ClusterOptions): DataDirClaim {
     );
     assertNoNodeRuns(dataDir, content);
     if (fresh) {
-      // The marker goes on standing while the rest goes: a crash in between leaves a directory that is still ours.
+      // Keep the marker, so that the directory is still recognized after a crash during deletion.
       for (const name of content) Deno.removeSync(join(dataDir, name), { recursive: true });
     } else if (marker !== undefined && content.length > 0) {
       assertSameCluster(marker, options);
@@ -201,9 +206,10 @@ function claim(options: ClusterOptions): DataDirClaim {
 }
 
 /**
- * Makes the directory if need be, takes its lock, and with `fresh` deletes what is in it.
+ * Creates the directory if necessary and locks it. With `fresh`, deletes its contents.
  *
- * @throws ClusterError if the directory isn't ours, is in use, or holds a larger cluster.
+ * @throws ClusterError if the directory is foreign, is in use, or has a cluster that does not match
+ * the options.
  */
 export function claimDataDir(options: ClusterOptions): DataDirClaim {
   try {

@@ -1,5 +1,5 @@
-// Plain HTTP to processes on this machine. Unlike `fetch` it minds no proxy of the environment, which could
-// not reach them.
+// HTTP client for local processes. Unlike `fetch`, it ignores proxy environment variables, because
+// a proxy could not reach them.
 
 import { request as open } from "node:http";
 
@@ -17,7 +17,7 @@ export interface LocalAnswer {
   readonly body: string;
 }
 
-/** One request to `address` (host:port). Rejects if there is no whole answer in time. */
+/** Sends one request to `address` (host:port). Rejects if no complete response arrives in time. */
 export function askLocal(
   address: string,
   path: string,

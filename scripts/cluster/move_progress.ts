@@ -1,21 +1,21 @@
-// What `cluster:add` and `cluster:remove` say while replicas move: successive views of the cluster in, lines
-// out. Pure: no requests, no clock.
+// Turns successive cluster views into the progress lines that `cluster:add` and `cluster:remove`
+// print while replicas move. It performs no I/O.
 
 import type { ClusterView, MoveView } from "../../src/node/service.ts";
 
-/** Tells what changed from view to view. */
+/** Tracks replica moves and reports the changes between polls. */
 export class MoveProgress {
   #known = new Map<string, { readonly move: MoveView; readonly line: string }>();
   #blocked = "";
   #names = new Map<string, string>();
   #done = 0;
 
-  /** Moves that ended while this looked. */
+  /** Number of observed moves that have finished. */
   get done(): number {
     return this.#done;
   }
 
-  /** The lines to print for the newest views, one of each node that answered. */
+  /** Returns the lines to print for a new poll. `views` has one entry per node that responded. */
   look(views: readonly ClusterView[]): string[] {
     const newest = newestOf(views);
     if (newest === undefined) return [];
@@ -74,7 +74,7 @@ function partitionName(partition: number): string {
   return partition === 0 ? "0 (map)" : String(partition);
 }
 
-/** The view by the newest map. */
+/** Returns the view with the highest map epoch. */
 export function newestOf(views: readonly ClusterView[]): ClusterView | undefined {
   return views.reduce<ClusterView | undefined>(
     (newest, view) => newest === undefined || view.epoch > newest.epoch ? view : newest,
@@ -82,7 +82,10 @@ export function newestOf(views: readonly ClusterView[]): ClusterView | undefined
   );
 }
 
-/** Whether nothing moves and nothing waits to move, as far as the views tell; the planner must be heard. */
+/**
+ * Returns whether no move is in progress or planned. Requires a view from the node that plans
+ * moves.
+ */
 export function isSettled(views: readonly ClusterView[]): boolean {
   const plan = views.find((view) => view.plan !== undefined)?.plan;
   return plan?.waiting === 0 && newestOf(views)?.moves.length === 0;

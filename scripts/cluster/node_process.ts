@@ -1,6 +1,6 @@
-// One node's process: started in a session of its own, so that a terminal's Ctrl-C does not reach it,
-// with standard input as the lifeline that ends it when this process is gone however it went.
-// Its output goes straight into its log file: a paused or dead runner never blocks a node.
+// Runs one node as a child process in a separate session, so that a terminal's Ctrl-C does not
+// reach it. Its standard input is a lifeline: the node exits when the runner dies for any reason.
+// Its output goes directly to a log file, so a paused runner cannot block it.
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, openSync } from "node:fs";
@@ -12,25 +12,28 @@ import { nodeScript } from "../support/node_script.ts";
 import { type ClusterOptions, initialList, type NodeSpec } from "./options.ts";
 
 const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
-/** A log that is larger at a start becomes `node.log.1`, in place of the one before. */
+/** Size above which a log is rotated to `node.log.1` at startup. */
 const LOG_SIZE_BYTES_MAX = 16 * 1024 * 1024;
-/** How much of the end of a log is searched for the reason of an end. */
+/** Size of the log tail that is searched for the reason for an exit. */
 const LOG_TAIL_BYTES = 64 * 1024;
 
-/** What every node of a cluster is told alike. */
+/** Settings shared by all nodes of a cluster. */
 export type ClusterShape =
   & Pick<ClusterOptions, "nodes" | "partitions">
   & Partial<Pick<ClusterOptions, "nodeOptions">>;
 
-/** How a process ended: by itself with a code, or by a signal. */
+/** Exit code or terminating signal of a process. */
 export interface NodeEnd {
   readonly code: number | null;
   readonly signal: string | null;
 }
 
-/** What `deno` is given to run `spec`'s node; it may touch nothing but its directory and this machine. */
+/**
+ * Returns the `deno` arguments for a node. Its permissions cover only its data directory and its
+ * own host.
+ */
 export function nodeArguments(spec: NodeSpec, cluster: ClusterShape): string[] {
-  // In a permission list a comma separates paths, two stand for one.
+  // Commas separate paths in a permission list, so a literal comma is doubled.
   const directory = spec.dataDir.replaceAll(",", ",,");
   const host = spec.http.slice(0, spec.http.lastIndexOf(":"));
   return [
@@ -50,14 +53,14 @@ export function nodeArguments(spec: NodeSpec, cluster: ClusterShape): string[] {
   ];
 }
 
-/** Each node may take its part of what a single one would take of this machine's memory. */
+/** Divides the default memory limit among the nodes, unless `--memory-max` was given. */
 function memoryOptions({ nodes, nodeOptions = [] }: ClusterShape): string[] {
   if (nodeOptions.includes("--memory-max")) return [];
   const bytes = Math.floor(totalmem() * MEMORY_SHARE_DEFAULT / nodes.length);
   return ["--memory-max", `${Math.max(MEMORY_MAX_BYTES_MIN, bytes)}`];
 }
 
-/** The node's own flags, as `deno task node` takes them too. */
+/** Returns the node's flags in the form that `deno task node` accepts. */
 export function nodeFlags(spec: NodeSpec, cluster: ClusterShape): string[] {
   const { name, dataDir, http, peer, redis } = spec;
   const own = [
@@ -75,7 +78,7 @@ export function nodeFlags(spec: NodeSpec, cluster: ClusterShape): string[] {
   if (redis !== undefined) own.push("--redis", redis.plain, "--redis-cluster", redis.cluster);
   if (spec.joins) {
     const others = cluster.nodes.filter((node) => node.name !== name).map((node) => node.peer);
-    // The last one left has no cluster to join, and needs none.
+    // The only remaining node has no peers to join, and already has its state.
     return others.length === 0 ? own : [...own, "--join", others.join(",")];
   }
   const first = cluster.nodes.filter((node) => !node.joins);
@@ -92,14 +95,14 @@ function sizeBytes(path: string): number {
 
 export class NodeProcess {
   readonly spec: NodeSpec;
-  /** Settles when the process is gone. */
+  /** Resolves when the process has exited. */
   readonly ended: Promise<NodeEnd>;
   #end: NodeEnd | undefined;
   #killedFor: string | undefined;
   readonly #child: ChildProcess;
   readonly #logStartBytes: number;
 
-  /** Starts the node; failing to start shows in {@linkcode ended}. */
+  /** Starts the node. A failure to spawn is reported through {@linkcode ended}. */
   constructor(spec: NodeSpec, cluster: ClusterShape) {
     this.spec = spec;
     Deno.mkdirSync(spec.dataDir, { recursive: true });
@@ -114,7 +117,7 @@ export class NodeProcess {
       stdio: ["pipe", log, log],
     });
     closeSync(log);
-    // Writing is never tried; closing the lifeline of a process that is gone may report a broken pipe.
+    // Closing the lifeline of an exited process may raise a broken-pipe error.
     this.#child.stdin?.on("error", () => {});
     this.ended = new Promise((resolve) => {
       const settle = (end: NodeEnd) => resolve(this.#end ??= end);
@@ -127,26 +130,28 @@ export class NodeProcess {
     return this.#child.pid;
   }
 
-  /** How it ended; undefined while it runs. */
+  /** Exit status, or undefined while the process is running. */
   get end(): NodeEnd | undefined {
     return this.#end;
   }
 
-  /** Asks for a graceful stop: the node hands its leaderships over, answers what it began, syncs. */
+  /**
+   * Requests a graceful stop: the node transfers leadership, finishes requests in flight and syncs.
+   */
   stop(): void {
     if (this.#end !== undefined) return;
     this.#child.kill("SIGTERM");
     this.#child.stdin?.end();
   }
 
-  /** Ends it at once; `reason` is told instead of what its log says. */
+  /** Kills the process. If `reason` is given, it is reported instead of the reason in the log. */
   kill(reason?: string): void {
     if (this.#end !== undefined) return;
     this.#killedFor = reason;
     this.#child.kill("SIGKILL");
   }
 
-  /** One line on why it ended, from the log of this run where that says. */
+  /** Returns a one-line reason for the exit, preferably from this run's log. */
   reason(): string {
     if (this.#killedFor !== undefined) return this.#killedFor;
     const said = lastWords(this.#logTail());
@@ -177,10 +182,10 @@ export class NodeProcess {
 }
 
 /**
- * The line of a log that tells why the node ended: its fatal line, its last JSON line of level error, or
- * what Deno said about an uncaught error.
+ * Extracts the reason for a node's exit from its log: the last fatal message, error-level JSON line
+ * or uncaught Deno error.
  *
- * @returns undefined if there is no such line.
+ * @returns Undefined if the log has no such line.
  */
 export function lastWords(log: string): string | undefined {
   for (const line of log.split("\n").reverse()) {
@@ -192,7 +197,7 @@ export function lastWords(log: string): string | undefined {
       if (level !== "error") continue;
       return typeof error === "string" ? `${message}: ${error.split("\n")[0]}` : String(message);
     } catch {
-      // A line that was cut while it was written says nothing.
+      // Skip a truncated line.
     }
   }
   return undefined;

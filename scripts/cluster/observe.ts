@@ -1,17 +1,17 @@
-// Asks a node over HTTP how it is: readiness, and what it knows of its partitions.
-// Never waits longer than its limit, and never throws: a node that can't be asked is silent.
+// Polls a node's readiness and partition status over HTTP. The poll has a timeout and never throws:
+// an unreachable node is reported as `silent`.
 
 import { askLocal } from "./local_http.ts";
 
-/** One partition as one node sees it. */
+/** One node's view of a partition. */
 export interface PartitionStatus {
   readonly partition: number;
   readonly term: number;
-  /** Name of the leader the node follows; undefined if it knows none. */
+  /** Name of the leader, or undefined if the node knows of none. */
   readonly leader: string | undefined;
 }
 
-/** How a node answers. */
+/** Result of polling a node. */
 export interface Observation {
   readonly health: "ready" | "not ready" | "silent";
   readonly partitions: readonly PartitionStatus[];
@@ -36,7 +36,7 @@ function partitionsOf(body: string): PartitionStatus[] {
   }));
 }
 
-/** How the node at `address` (host:port) answers now. */
+/** Polls the node at `address` (host:port). */
 export async function observe(address: string): Promise<Observation> {
   try {
     const [ready, cluster] = await Promise.all([

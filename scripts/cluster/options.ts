@@ -1,5 +1,5 @@
-// The command line of `deno task cluster`: flags -> names, addresses and directories of the nodes.
-// Never touches the disk or the network.
+// Parses the flags of `deno task cluster` into node names, addresses and directories. It performs
+// no I/O.
 
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
@@ -9,9 +9,12 @@ const NODES_DEFAULT = 3;
 export const NODES_MAX = 16;
 const PARTITIONS_MAX = 1024;
 const PORT_MAX = 65_535;
-/** Peer ports lie this far above the HTTP ports, or below them where there is no room above. */
+/**
+ * Offset of the peer ports from the HTTP ports. It is subtracted if adding it would exceed
+ * `PORT_MAX`.
+ */
 const PEER_PORT_DISTANCE = 1000;
-/** Likewise the ports for clients of Redis and of its clusters. */
+/** Offsets of the Redis ports and the Redis cluster-mode ports, applied in the same way. */
 const REDIS_PORT_DISTANCE = 2000;
 const REDIS_CLUSTER_PORT_DISTANCE = 3000;
 
@@ -43,27 +46,27 @@ next start. \`deno task cluster:add\` and \`deno task cluster:remove NAME\` chan
 that runs.
 `;
 
-/** A mistake of the user or a condition of the machine that one line explains. */
+/** A usage or environment error that is reported as a single line without a stack trace. */
 export class ClusterError extends Error {
   override readonly name = "ClusterError";
 }
 
-/** Where one node lives. */
+/** Addresses and paths of one node. */
 export interface NodeSpec {
   readonly name: string;
-  /** host:port */
+  /** HTTP address as host:port. */
   readonly http: string;
-  /** host:port */
+  /** Peer address as host:port. */
   readonly peer: string;
-  /** host:port for clients of Redis, and for those of its clusters; absent: shut. */
+  /** Redis and Redis cluster-mode addresses, or undefined if Redis is disabled. */
   readonly redis?: { readonly plain: string; readonly cluster: string };
   readonly dataDir: string;
   readonly logPath: string;
-  /** It was not among the first nodes: it joins the others. */
+  /** Whether the node joins an existing cluster instead of being an initial member. */
   readonly joins?: boolean;
 }
 
-/** Options of a node that make sense for all nodes of a cluster alike. */
+/** Node flags that are passed through to every node. */
 const NODE_OPTIONS = [
   ...["cors-origin", "allow-host", "log-level", "slow-ms", "dead-after-ms"],
   ...["request-timeout-ms", "value-size-max", "memory-max", "snapshot-log-bytes"],
@@ -71,22 +74,24 @@ const NODE_OPTIONS = [
 
 export interface ClusterOptions {
   readonly nodes: readonly NodeSpec[];
-  /** Whether the number of nodes was asked for; else a directory's own counts. */
+  /**
+   * Whether `--nodes` was given. Otherwise an existing directory determines the number of nodes.
+   */
   readonly nodesGiven: boolean;
   /** HTTP port of the first node. */
   readonly port: number;
   /** Peer port of the first node. */
   readonly peerPort: number;
-  /** Of the first node: for clients of Redis, and of its clusters; absent: there are none. */
+  /** Redis and Redis cluster-mode ports of the first node, or undefined if Redis is disabled. */
   readonly redisPorts?: { readonly plain: number; readonly cluster: number };
-  /** Data partitions, if the cluster is new. */
+  /** Number of data partitions for a new cluster. */
   readonly partitions: number;
-  /** Absolute. */
+  /** Absolute path of the cluster directory. */
   readonly dataDir: string;
   readonly fresh: boolean;
-  /** Nodes that die are started again. */
+  /** Whether crashed nodes are restarted. */
   readonly restart: boolean;
-  /** What every node is started with beside its own flags. */
+  /** Additional flags for every node. */
   readonly nodeOptions: readonly string[];
 }
 
@@ -127,9 +132,9 @@ function readFlags(args: string[]) {
 }
 
 /**
- * Reads the command line.
+ * Parses the command line.
  *
- * @returns undefined if help is asked for.
+ * @returns Undefined if the user asked for help.
  * @throws ClusterError if a flag is unknown or out of range.
  */
 export function parseOptions(args: string[]): ClusterOptions | undefined {
@@ -170,7 +175,7 @@ export function parseOptions(args: string[]): ClusterOptions | undefined {
   return { ...place, nodes, nodesGiven, partitions, fresh: values.fresh, restart, nodeOptions };
 }
 
-/** Throws ClusterError if two kinds of ports share one. */
+/** Throws ClusterError if two port ranges overlap. */
 function assertApart(count: number, firsts: Readonly<Record<string, number | undefined>>): void {
   const given = Object.entries(firsts).filter((one): one is [string, number] =>
     one[1] !== undefined
@@ -184,7 +189,7 @@ function assertApart(count: number, firsts: Readonly<Record<string, number | und
   }
 }
 
-/** Where node `number` of a cluster lives; numbers count from 1. */
+/** Returns the addresses and paths of node `number`, counting from 1. */
 export function nodeSpec(
   number: number,
   place: Pick<ClusterOptions, "port" | "peerPort" | "redisPorts" | "dataDir">,
@@ -204,7 +209,7 @@ export function nodeSpec(
   };
 }
 
-/** The value of a node's `--initial`. */
+/** Returns the value for a node's `--initial` flag. */
 export function initialList(nodes: readonly NodeSpec[]): string {
   return nodes.map(({ name, peer }) => `${name}=${peer}`).join(",");
 }

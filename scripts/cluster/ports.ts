@@ -1,11 +1,11 @@
-// Finds out before anything is started whether the nodes' ports are free.
+// Checks that the nodes' ports are free before any node is started.
 
 import { ClusterError, type NodeSpec } from "./options.ts";
 
 /**
- * Binds every address of the nodes once.
+ * Briefly binds every HTTP and peer address.
  *
- * @throws ClusterError naming the first port that can't be bound.
+ * @throws ClusterError for the first port that cannot be bound.
  */
 export function assertPortsFree(nodes: readonly NodeSpec[]): void {
   const http = nodes.map((node) => [node.http, `HTTP port of ${node.name}`, "--port"]);
@@ -21,7 +21,7 @@ function portOf(address: string): number {
   return Number(address.split(":")[1]);
 }
 
-/** What is wrong with an address to listen on, if anything is. */
+/** Returns the reason that an address cannot be bound, or undefined if it can. */
 function whyUnusable(address: string): string | undefined {
   try {
     Deno.listen({ hostname: address.split(":")[0], port: portOf(address) }).close();
@@ -32,7 +32,9 @@ function whyUnusable(address: string): string | undefined {
   }
 }
 
-/** The nodes as they can be: without the ports for clients of Redis where one of them is taken, which `tell` is told. */
+/**
+ * Disables Redis on each node that has an unavailable Redis port, and reports that through `tell`.
+ */
 export function withFreeRedisPorts(
   nodes: readonly NodeSpec[],
   tell: (text: string) => void,

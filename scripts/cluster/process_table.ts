@@ -1,22 +1,25 @@
-// Reads what the system knows about other processes. On Linux from /proc, through `cat`: Deno itself opens
-// /proc only for users with all permissions, and small images have no `ps`. Elsewhere from `ps`.
+// Reads the process table. On Linux it reads `/proc` through `cat`, because Deno allows direct
+// access only with all permissions and minimal images have no `ps`. On other systems it uses `ps`.
 
 const READ_TIMEOUT_MS = 5000;
 
 export interface ProcessInfo {
   readonly pid: number;
   readonly parentPid: number;
-  /** False for a process that has ended but was not waited for by its parent. */
+  /** False for a zombie process. */
   readonly alive: boolean;
-  /** Stopped by SIGSTOP, SIGTSTP or a debugger. */
+  /** Whether the process is stopped by SIGSTOP, SIGTSTP or a debugger. */
   readonly paused: boolean;
-  /** How often it went to sleep by itself; undefined where the system doesn't tell. */
+  /** Number of voluntary context switches, or undefined if the system does not report it. */
   readonly sleeps: number | undefined;
 }
 
 const isLinux = Deno.build.os === "linux";
 
-/** What `command` prints; undefined if it can't be run. Its exit code tells of absent processes, so it is no error. */
+/**
+ * Returns the command's output, or undefined if it cannot be run. The exit code is ignored, because
+ * it is nonzero whenever a process does not exist.
+ */
 async function outputOf(command: string, args: string[]): Promise<string | undefined> {
   try {
     const { stdout } = await new Deno.Command(command, {
@@ -32,7 +35,7 @@ async function outputOf(command: string, args: string[]): Promise<string | undef
   }
 }
 
-/** Parses concatenated /proc/PID/status files. */
+/** Parses concatenated `/proc/PID/status` files. */
 export function parseStatusFiles(text: string): ProcessInfo[] {
   return text.split(/^(?=Name:)/m).filter((record) => record !== "").map((record) => {
     const field = (name: string) => new RegExp(`^${name}:\\s*(\\S+)`, "m").exec(record)?.[1];
@@ -48,7 +51,7 @@ export function parseStatusFiles(text: string): ProcessInfo[] {
   });
 }
 
-/** Parses `ps -o pid=,ppid=,stat=`. */
+/** Parses the output of `ps -o pid=,ppid=,stat=`. */
 export function parsePs(text: string): ProcessInfo[] {
   return text.split("\n").filter((line) => line.trim() !== "").map((line) => {
     const [pid, parentPid, state] = line.trim().split(/\s+/);
@@ -63,9 +66,10 @@ export function parsePs(text: string): ProcessInfo[] {
 }
 
 /**
- * Looks up processes, this one always among them: its presence proves that the reading worked.
+ * Looks up the given processes. It also looks up this process, whose presence shows that the read
+ * worked.
  *
- * @returns those that exist, by pid; undefined if the system could not be asked.
+ * @returns The existing processes by ID, or undefined if the read failed.
  */
 export async function readProcesses(
   pids: readonly number[],
@@ -80,7 +84,10 @@ export async function readProcesses(
   return table.has(Deno.pid) ? table : undefined;
 }
 
-/** The arguments of a process, the program first; empty if they can't be read. */
+/**
+ * Returns a process's command line, starting with the program, or an empty array if it cannot be
+ * read.
+ */
 export async function readArguments(pid: number): Promise<string[]> {
   if (isLinux) {
     const text = await outputOf("cat", [`/proc/${pid}/cmdline`]);

@@ -1,4 +1,4 @@
-// The cluster's status as a line of text. Pure.
+// Derives cluster readiness and the one-line status summary from the nodes' states.
 
 import type { PartitionStatus } from "./observe.ts";
 
@@ -6,10 +6,10 @@ export type NodeState = "starting" | "ready" | "not ready" | "no answer" | "ende
 
 export interface NodeStatus {
   readonly name: string;
-  /** Undefined: its process did not start. */
+  /** Process ID, or undefined if the process failed to start. */
   readonly pid: number | undefined;
   readonly state: NodeState;
-  /** Empty if the node doesn't answer. */
+  /** The node's view of its partitions. Empty if it did not respond. */
   readonly partitions: readonly PartitionStatus[];
 }
 
@@ -17,7 +17,9 @@ function partitionIds(nodes: readonly NodeStatus[]): number[] {
   return [...new Set(nodes.flatMap((node) => node.partitions.map(({ partition }) => partition)))];
 }
 
-/** The view of the node that knows the newest leader; undefined if none knows a leader. */
+/**
+ * Returns the highest-term view of the partition that has a leader, or undefined if there is none.
+ */
 function newestView(nodes: readonly NodeStatus[], partition: number): PartitionStatus | undefined {
   let newest: PartitionStatus | undefined;
   for (const node of nodes) {
@@ -27,14 +29,16 @@ function newestView(nodes: readonly NodeStatus[], partition: number): PartitionS
   return newest;
 }
 
-/** True if every node is ready and the meta group and at least one data partition, in fact all, have a leader. */
+/**
+ * Returns whether all nodes are ready, a data partition exists, and every partition has a leader.
+ */
 export function isReady(nodes: readonly NodeStatus[]): boolean {
   const ids = partitionIds(nodes);
   return nodes.every((node) => node.state === "ready") && ids.length > 1 &&
     ids.every((id) => newestView(nodes, id) !== undefined);
 }
 
-/** The status as one line: who is ready, and how many partitions each node leads. */
+/** Formats each node's state and the number of partitions that it leads. */
 export function statusLine(nodes: readonly NodeStatus[]): string {
   const states = nodes.map(({ name, state }) => `${name} ${state}`).join(", ");
   const leaders = partitionIds(nodes).map((id) => newestView(nodes, id)?.leader);

@@ -1,22 +1,25 @@
-// When to stop: signals, and the end of the process that started this one. The first request asks for a graceful
-// stop, a later signal for a quick one. Never ends anything itself.
+// Turns signals and the exit of the parent process into shutdown requests. The first request starts
+// a graceful stop, and a later signal forces it. The caller performs the shutdown.
 
 import { fstatSync } from "node:fs";
 import { watchLauncher } from "./ancestors.ts";
 
-/** Signals closer together than this are one: a terminal's Ctrl-C arrives directly and through `deno task`. */
+/**
+ * Signals within this interval count as one, because Ctrl-C arrives both directly and through
+ * `deno task`.
+ */
 const SAME_SIGNAL_MS = 500;
 const PARENT_POLL_INTERVAL_MS = 250;
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
-/** What a request means; "nothing" if it repeats an earlier one. */
+/** Action for a shutdown request. "nothing" means that it duplicates an earlier request. */
 export type StopVerdict = "stop" | "force" | "nothing";
 
-/** Tells a repeated request to stop from a second, impatient one. */
+/** Distinguishes a duplicate delivery of a stop request from a deliberate second request. */
 export class StopRequests {
   #requestedMs = -Infinity;
 
-  /** Judges a signal that arrives at `nowMs`. */
+  /** Classifies a signal received at `nowMs`. */
   signal(nowMs: number): StopVerdict {
     const elapsedMs = nowMs - this.#requestedMs;
     this.#requestedMs = nowMs;
@@ -24,7 +27,10 @@ export class StopRequests {
     return elapsedMs < SAME_SIGNAL_MS ? "nothing" : "force";
   }
 
-  /** Judges the loss of a parent at `nowMs`: often the same event as a signal before it, so it never forces. */
+  /**
+   * Classifies the exit of the parent. It never forces, because an earlier signal often causes that
+   * exit.
+   */
   orphaned(nowMs: number): StopVerdict {
     if (this.#requestedMs !== -Infinity) return "nothing";
     this.#requestedMs = nowMs;
@@ -33,8 +39,9 @@ export class StopRequests {
 }
 
 /**
- * Whether all output goes to files and no input comes from a terminal: so `nohup` leaves it, and a terminal that is
- * hung up is not to end this process. That nohup had the signal ignored can't be seen: `deno task` listens for it.
+ * Returns whether the process appears to run under `nohup`: no stream is a terminal and all output
+ * goes to files. SIGHUP is ignored then. The inherited signal disposition cannot be checked,
+ * because `deno task` installs a handler.
  */
 function writesToFiles(): boolean {
   const isFile = (descriptor: number) => {
@@ -45,7 +52,9 @@ function writesToFiles(): boolean {
   return !streams.some((stream) => stream.isTerminal()) && isFile(1) && isFile(2);
 }
 
-/** Calls `onStop` at the first request, with its cause as text, and `onForce` at each later signal. */
+/**
+ * Calls `onStop` with the cause on the first shutdown request, and `onForce` on each later signal.
+ */
 export function listenForStop(onStop: (cause: string) => void, onForce: () => void): void {
   const requests = new StopRequests();
   const isDetached = writesToFiles();

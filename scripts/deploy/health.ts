@@ -1,6 +1,9 @@
-// The container's health check: `health.ts HOST:PORT [PID] [LIMIT_MS]` succeeds if the node there is ready. Docker only
-// notes that a container is not healthy. So a node that does not answer at all, because its event loop stands still, is
-// ended here, and the container started again. By https if the node does not speak http.
+// Container health check. `health.ts HOST:PORT [PID] [LIMIT_MS]` succeeds if the node is ready. It
+// tries HTTP first and then HTTPS.
+//
+// Docker only marks a container as unhealthy and does not restart it. If the request times out
+// because the node is hung, this script therefore kills the node, which makes the container
+// restart.
 
 const [address, pid, limitMs = "10000"] = Deno.args;
 
@@ -15,7 +18,7 @@ function isTimeout(error: unknown): boolean {
   return error instanceof DOMException && error.name === "TimeoutError";
 }
 
-/** The first process of the container is one that passes signals on; the node is its child. */
+/** Returns the node's process ID. By default that is the child of the container's init process. */
 function nodePid(): number {
   return Number(pid ?? Deno.readTextFileSync("/proc/1/task/1/children").split(" ")[0]);
 }

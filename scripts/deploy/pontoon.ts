@@ -1,5 +1,5 @@
-// The program that `deno task build` makes one file of: a node by its flags or, by its first word, one of the
-// tools that an operator needs beside it. Loads only what it runs.
+// Entry point of the single-file build (`deno task build`). The first argument selects the node,
+// the CLI or the token tool, and only the selected module is loaded.
 
 const HELP = `Usage: deno run [permissions] pontoon.js COMMAND [options]
 

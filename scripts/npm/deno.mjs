@@ -1,4 +1,4 @@
-// Finds the Deno that the package runs on.
+// Locates the Deno executable for the npm package.
 
 import { spawnSync } from "node:child_process";
 import { createRequire } from "node:module";
@@ -7,7 +7,10 @@ import process from "node:process";
 
 const VERSION = "2.9.6";
 
-/** The command and its first arguments: Deno from the package, else the one named or installed, else npm's. */
+/**
+ * Returns the command that runs Deno. Prefers the package's optional dependency, then
+ * `PONTOON_DENO` or `deno` on the PATH if it has the required version, and falls back to npx.
+ */
 export function findDeno() {
   const { platform, arch, env } = process;
   const name = `@deno/${platform}-${arch}${platform === "linux" ? "-glibc" : ""}`;
@@ -15,7 +18,7 @@ export function findDeno() {
     const home = dirname(createRequire(import.meta.url).resolve(`${name}/package.json`));
     return [join(home, platform === "win32" ? "deno.exe" : "deno")];
   } catch {
-    // Installed with --omit=optional, or this is a checkout.
+    // The package was installed with `--omit=optional`, or this is a checkout.
   }
   const found = env.PONTOON_DENO ?? "deno";
   const { stdout } = spawnSync(found, ["--version"], { encoding: "utf8" });

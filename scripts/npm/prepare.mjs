@@ -1,5 +1,5 @@
-// npm runs this in a clone before it packs the package: the SDK for Node and bundlers is built. For a git URL npm runs it
-// twice, first when it installs what the clone needs: what is built already stays.
+// npm `prepare` script: builds the SDK before the package is packed. For a git URL, npm runs it
+// twice, so an up-to-date build is reused.
 
 import { spawnSync } from "node:child_process";
 import { readdirSync, statSync } from "node:fs";
@@ -7,10 +7,10 @@ import { join } from "node:path";
 import process from "node:process";
 import { findDeno } from "./deno.mjs";
 
-/** Written once the rest is there and found right. */
+/** File that the build writes only after the module and its types have been validated. */
 const BUILT = "out/client/package.json";
 
-/** Whether nothing that it is made of has changed since. */
+/** Returns whether the build is newer than all its sources. */
 function isBuilt() {
   const builtMs = statSync(BUILT, { throwIfNoEntry: false })?.mtimeMs ?? 0;
   const files = ["src", "scripts"].flatMap((folder) =>

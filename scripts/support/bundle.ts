@@ -1,11 +1,13 @@
-// Deno's bundler: one ES module of a program and all that it imports.
+// Wrapper for `deno bundle`, which combines a program and its imports into one ES module.
 
 import { run } from "./run.ts";
 
-/** This repository; ends with a slash. */
+/** Path of the repository root, with a trailing slash. */
 export const ROOT = decodeURIComponent(new URL("../../", import.meta.url).pathname);
 
-/** Bundles `entry`, a path from the repository's root; `options` say for what, and where to. */
+/**
+ * Bundles `entry`, a path relative to the repository root. `options` are passed to `deno bundle`.
+ */
 export async function bundle(entry: string, ...options: string[]): Promise<void> {
   const args = ["bundle", "--quiet", "--format", "esm", ...options, `${ROOT}${entry}`];
   await run(Deno.execPath(), args, { cwd: ROOT });

@@ -1,13 +1,15 @@
-// The heap settings that a node runs with. The task `node` in deno.json is where they stand.
+// Reads a node's V8 flags from the `node` task in `deno.json`. The reasons for the flags are:
 //
-// The store's maps are large and live long: V8 by itself lets them double before it collects, hence the growth of
-// 50 %. Each collection of the old generation takes both cores of a small machine for 50 ms, and a node with little
-// data would collect every few seconds, hence the first 96 MB without one. A second thread that helps to scavenge
-// shortens no pause and takes its time from the other nodes.
+// - Heap growth of 50%: the store's maps are large and long-lived, and by default V8 lets the heap
+//   double between collections.
+// - Initial old space of 96 MB: an old-generation collection occupies both cores of a small machine
+//   for 50 ms, and a node with little data would otherwise collect every few seconds.
+// - No parallel scavenging: a helper thread does not shorten pauses, and it takes CPU time from
+//   other nodes.
 
 import config from "../../deno.json" with { type: "json" };
 
-/** `--v8-flags=…` as `deno task node` gives it. */
+/** The `--v8-flags=…` argument of `deno task node`. */
 export const NODE_V8_FLAGS: string = flagOf(config.tasks.node);
 
 function flagOf(task: string): string {

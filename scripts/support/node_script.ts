@@ -1,24 +1,27 @@
-// What a node of this tree is started from: the source or, under the test runner, a program that it has built. From one
-// file a node takes half the processor time to start.
+// Selects the script from which a node starts: the source, or a bundle that the test runner has
+// built. A bundled node needs half the CPU time to start.
 
 import { ROOT } from "./bundle.ts";
 
-/** Scripts that are nodes. */
+/** Entry points that start a node. */
 export const NODE_SCRIPTS = ["src/main.ts", "chaos/faulty/node.ts"] as const;
-/** Names the folder of the built ones. */
+/** Environment variable that holds the folder of the bundles. */
 export const BUILT_VARIABLE = "PONTOON_TEST_NODES";
 
-/** The file in `folder` that `script` is built to; `folder` ends with a slash. */
+/** Returns the path of the bundle for `script`. `folder` must end with a slash. */
 export function builtFile(folder: string, script: string): string {
   return `${folder}${script.replaceAll("/", "_")}.js`;
 }
 
-/** What `deno` is given to build `script` to `file`, from the root of the tree that it belongs to. */
+/**
+ * Returns the `deno` arguments that bundle `script` into `file`. Run them in the script's
+ * repository root.
+ */
 export function buildArguments(script: string, file: string): string[] {
   return ["bundle", "--quiet", "--format", "esm", "--platform", "deno", "--output", file, script];
 }
 
-/** The file that `deno run` starts for `script`. */
+/** Returns the file to pass to `deno run` for `script`. */
 export function nodeScript(script: typeof NODE_SCRIPTS[number]): string {
   const folder = Deno.env.get(BUILT_VARIABLE);
   return folder ? builtFile(folder, script) : `${ROOT}${script}`;

@@ -1,6 +1,6 @@
-// Free ports for programs that are about to be started.
+// Finds free ports for processes that are about to start.
 
-/** Ports that were free a moment ago, on loopback, in ascending order. */
+/** Returns loopback ports in ascending order. They were free when checked, but are not reserved. */
 export function freePorts(count: number): number[] {
   const listeners = Array.from(
     { length: count },

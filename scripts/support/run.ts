@@ -1,13 +1,15 @@
-// Runs a program to its end.
+// Runs a program to completion and captures its output.
 
 export interface RunOptions {
   readonly cwd?: string;
   readonly env?: Readonly<Record<string, string>>;
-  /** For its standard input; without it there is none. */
+  /** Text for the program's standard input. Default: no input. */
   readonly input?: string;
 }
 
-/** What it prints on standard output. Rejects with what it said on standard error if it fails. */
+/**
+ * Returns the program's standard output. Rejects with its error output if it exits with a failure.
+ */
 export async function run(
   program: string,
   args: readonly string[],

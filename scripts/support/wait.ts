@@ -1,15 +1,15 @@
-// Waiting for the thing itself, always bounded. For scripts, benchmarks and tests.
+// Bounded polling for a condition, for scripts, benchmarks and tests.
 
 const PAUSE_MS_MIN = 20;
 const PAUSE_MS_MAX = 250;
-/** Of the time waited so far: what takes long costs little to ask for, and is seen hardly later. */
+/** Poll interval as a fraction of the time already waited, so that long waits poll less often. */
 const PAUSE_SHARE = 0.05;
 
 /**
- * Resolves with what `probe` returns as soon as that is neither undefined nor false.
+ * Polls `probe` and resolves with its first result that is neither undefined nor false.
  *
- * @param what what is waited for, as a clause: "n1 serves"
- * @throws Error naming `what` after `timeoutMs`
+ * @param what The awaited condition as a clause, such as "n1 is ready".
+ * @throws Error that mentions `what` if `timeoutMs` elapses.
  */
 export async function until<T>(
   what: string,

@@ -1,5 +1,6 @@
-// Hand-written types of what is used of the two @std packages that deno.json maps to npm:deno-std (plain JS).
-// Must stay a script (no top-level import/export), or the declarations turn into augmentations.
+// Type declarations for the used parts of the two `@std` packages, which `deno.json` maps to the
+// untyped `npm:deno-std`. This file must have no top-level import or export, or the declarations
+// become module augmentations.
 declare module "@std/assert" {
   type Ctor<T> = abstract new (...args: never[]) => T;
   export class AssertionError extends Error {

@@ -1,5 +1,5 @@
-// Compares what the SDK's types say of POST /txn with the schema that checks it: `deno task types` fails where they
-// differ, and the error names what one of them lacks. Never runs.
+// Compile-time check that the SDK's types for `POST /txn` match the server's schema. If they
+// differ, `deno task types` fails with the name of the missing field. This file is never executed.
 
 import type { z } from "@hono/zod-openapi";
 import type { TxnDocument, TxnOperation } from "../../src/client/txn.ts";
@@ -12,7 +12,7 @@ type MembersOf<Union, Op> = Union extends { readonly op: infer Own }
   ? Op extends Own ? keyof Union : never
   : never;
 
-/** By operation the members that only one of the two knows. */
+/** For each operation, the fields that exist in only one of the two definitions. */
 type Differences = {
   readonly [Op in Checked["op"] | TxnOperation["op"]]:
     | Exclude<MembersOf<Checked, Op>, MembersOf<TxnOperation, Op>>

@@ -1,5 +1,5 @@
-// The alert rules for Prometheus, by its own promtool: each alert fires in the trouble that it is for, and in no calm.
-// That their metrics exist is test/http/metrics_test.ts' part.
+// Tests the Prometheus alert rules with promtool: each alert fires in its failure scenario, and
+// none fires in a healthy cluster. `test/http/metrics_test.ts` checks that their metrics exist.
 
 import { assertEquals } from "@std/assert";
 import { findProgram, lacks } from "../support/needs.ts";
@@ -7,20 +7,23 @@ import { findProgram, lacks } from "../support/needs.ts";
 const RULES = decodeURIComponent(
   new URL("../../scripts/grafana/alerts.yaml", import.meta.url).pathname,
 );
-/** Long enough for the slowest rule: an hour to predict from, half an hour to be sure. */
+/** Scenario length, enough for the slowest rule: one hour of samples plus 30 minutes pending. */
 const MINUTES = 100;
 const SCRAPES = MINUTES;
 
-/** Series of Prometheus by name and labels; values as promtool writes them, `{n}` being the number of scrapes. */
+/**
+ * Values in promtool's notation, keyed by series name and labels. `{n}` stands for the number of
+ * scrapes.
+ */
 type Series = Readonly<Record<string, string>>;
 
 const UP = `job="p",instance="n1"`;
 const NODE = `${UP},cluster="c1"`;
 const OTHER = `job="p",instance="n2",cluster="c1"`;
-/** Another cluster, in which all is well, changes nothing. */
+/** Labels of a second, healthy cluster, which must not mask an alert. */
 const ELSEWHERE = `job="q",instance="n1",cluster="c2"`;
 
-/** A cluster with nothing wrong. */
+/** Series of a healthy cluster. */
 const CALM: Series = {
   [`up{${UP}}`]: "1x{n}",
   [`pontoon_info{${NODE}}`]: "1x{n}",
@@ -57,11 +60,11 @@ const CALM: Series = {
   [`pontoon_refused_total{${NODE},reason="rate-limited"}`]: "0+1000x{n}",
 };
 
-/** What is another way when an alert has to fire. */
+/** For each alert, the overrides of `CALM` that must make it fire. */
 const TROUBLES: Readonly<Record<string, Series>> = {
   PontoonGone: { [`pontoon_info{${NODE}}`]: "1x60 stale" },
   PontoonPartitionWithoutLeader: { [`pontoon_partitions_led{${OTHER}}`]: "5x60 stale" },
-  // It answered for a while.
+  // The node responds for the first hour.
   PontoonNodeDown: { [`up{${UP}}`]: "1x60 0x{n}", [`pontoon_info{${NODE}}`]: "1x60 stale" },
   PontoonNodeUnreachable: { [`pontoon_members_unreachable{${NODE}}`]: "1x{n}" },
   PontoonDamaged: { [`pontoon_damaged_replicas{${NODE}}`]: "1x{n}" },
@@ -92,7 +95,7 @@ const TROUBLES: Readonly<Record<string, Series>> = {
   },
 };
 
-/** How many alerts of a name fire at the end, or at another time. */
+/** Builds the expectation that `count` alerts matching `alert` are firing at `atTime`. */
 function firing(alert: string, count: number, atTime = `${MINUTES}m`) {
   return {
     expr: `count(ALERTS{alertname=~"${alert}",alertstate="firing"}) or vector(0)`,
@@ -112,11 +115,11 @@ function scenario(name: string, series: Series, expected: ReturnType<typeof firi
   };
 }
 
-/** Runs `tests` against the rules, which are looked at each `interval`. */
+/** Runs promtool's unit tests against the rules, evaluating them every `interval`. */
 function testRules(tests: readonly unknown[], interval: string): void {
   const file = Deno.makeTempFileSync({ suffix: ".yaml" });
   try {
-    // JSON is YAML.
+    // JSON is valid YAML.
     const document = { rule_files: [RULES], evaluation_interval: interval, tests };
     Deno.writeTextFileSync(file, JSON.stringify(document));
     promtool("test", "rules", file);
@@ -152,7 +155,7 @@ Deno.test({
   },
 });
 
-/** Scraped from a cluster of three whose nodes were killed one after the other. */
+/** Series scraped from a three-node cluster whose nodes were killed one at a time. */
 const LOST: {
   readonly intervalSeconds: number;
   readonly lostAtSeconds: Readonly<Record<"one" | "two" | "all", number>>;
@@ -174,7 +177,7 @@ Deno.test({
     const tail = `0x${1200 / intervalSeconds}`;
     testRules([{
       interval: `${intervalSeconds}s`,
-      // The targets stay in Prometheus' configuration.
+      // Prometheus keeps scraping the dead targets, so `up` stays 0.
       input_series: Object.entries(series).map(([name, values]) => ({
         series: name,
         values: name.startsWith("up{") ? `${values} ${tail}` : values,

@@ -1,3 +1,5 @@
+// Tests the argument parsers of the benchmarks.
+
 import { assertEquals } from "@std/assert";
 import { parseFlags, parseNumbers } from "../../scripts/bench/support/numbers.ts";
 

@@ -1,4 +1,5 @@
-// The parts of `deno task cluster` that need no process: flags, the directory's marker, status, stop requests.
+// Unit tests for the parts of `deno task cluster` that need no processes: flags, the directory
+// marker, status and shutdown requests.
 
 import { totalmem } from "node:os";
 import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
@@ -185,7 +186,7 @@ Deno.test("claimDataDir() with --fresh empties a marked directory, links not fol
 Deno.test("claimDataDir() refuses fewer nodes, or other ports, than the directory's, but for --fresh", () =>
   withTempDir((dir) => {
     claimDataDir(options("--data", dir, "--port", "7201")).release();
-    claimDataDir(options("--data", dir, "--nodes", "3")).release(); // nothing was in it yet
+    claimDataDir(options("--data", dir, "--nodes", "3")).release(); // The directory has no data yet.
     Deno.mkdirSync(join(dir, "n1"));
     const fewer = ["--data", dir, "--nodes", "2"];
     assertThrows(() => claimDataDir(options(...fewer)), ClusterError, "cluster of 3 nodes");
@@ -265,7 +266,7 @@ Deno.test("MoveProgress says once how each move stands, and when it is done", ()
   assertEquals(progress.look([other, leader]), ["partition 2: n1 -> n4, copying"]);
   assertEquals(progress.look([other, leader]), []);
   const promoted = movingView({ epoch: 6, moves: [{ ...MOVE, phase: "promoted" }] });
-  // A node that lags does not unsay what a newer map says.
+  // A lagging node's view must not override a newer map.
   assertEquals(progress.look([leader, promoted]), ["partition 2: n1 -> n4, changing voters"]);
   assertEquals(progress.look([movingView({ epoch: 7 })]), ["partition 2: done"]);
   assertEquals(progress.done, 1);

@@ -1,4 +1,5 @@
-// `deno task cluster` with real nodes: what it prints, and what it refuses in one line.
+// End-to-end tests of `deno task cluster` with real nodes: its output, restarts, membership changes
+// and one-line errors.
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { ClusterTool, freePortRange, processesWith, ROOT } from "./cluster_tool.ts";
@@ -7,7 +8,7 @@ import { until } from "../../scripts/support/wait.ts";
 const RUN_TIMEOUT_MS = 60_000;
 const linux = Deno.build.os === "linux";
 
-/** What it says beside the line by which deno task names the command. */
+/** Returns the non-empty output lines, excluding the command line that `deno task` echoes. */
 function linesOf(output: string): string[] {
   return output.split("\n").filter((line) => line !== "" && !line.startsWith("Task cluster "));
 }
@@ -104,7 +105,7 @@ Deno.test({
   },
 });
 
-/** Runs `deno task cluster:add` or `cluster:remove`; the exit code and what it printed. */
+/** Runs `deno task cluster:add` or `cluster:remove`, and returns its exit code and output. */
 async function member(dir: string, ...args: string[]): Promise<{ code: number; output: string }> {
   const [verb, ...rest] = args;
   const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {

@@ -1,4 +1,5 @@
-// Whatever ends a running cluster, and at whichever process it is aimed, nothing is left.
+// Tests that `deno task cluster` leaves no process behind, for each signal and each process in the
+// launcher chain.
 
 import { assertEquals } from "@std/assert";
 import { ClusterTool, freePortRange, processesWith, ROOT } from "./cluster_tool.ts";
@@ -20,7 +21,7 @@ for (const target of TARGETS) {
       name: `cluster leaves nothing when ${target} gets ${signal}`,
       ignore: Deno.build.os !== "linux",
       fn: async () => {
-        // One node is enough to be left running, and starts fastest; the first pair has three.
+        // One node is enough to detect a leak and starts fastest. Only the first case uses three.
         const nodes = target === "npx" && signal === "SIGINT" ? 3 : 1;
         const port = freePortRange(nodes);
         const launcher = target === "npx" ? "npx" : "task";
@@ -54,11 +55,12 @@ Deno.test({
     const tool = new ClusterTool("npx", ["--nodes", "1", "--port", `${port}`]);
     try {
       await tool.prints("Ctrl-C stops");
-      // A negative id names the group: npx leads one of its own here, as under a shell.
+      // A negative ID signals the process group. npx leads its own group here, as it does under a
+      // shell.
       new Deno.Command("kill", { args: ["-INT", "--", `-${tool.child.pid}`] }).outputSync();
       await until("nothing is left", GONE_TIMEOUT_MS, () => processesWith(tool.dir).length === 0);
       const { output } = await tool.ended();
-      // The interrupt comes directly and through the task; were it two, the nodes would be killed.
+      // SIGINT arrives both directly and through the task. Counting it twice would kill the nodes.
       assertEquals(output.match(/^(stopping|stopped|killing)/gm), ["stopping", "stopped"]);
     } finally {
       await tool.dispose();

@@ -1,10 +1,10 @@
-// Runs `deno task cluster` as a user does, and finds every process that belongs to one run.
+// Test harness that runs `deno task cluster` as a user would and tracks all processes of the run.
 
 import { fileURLToPath } from "node:url";
 import { until } from "../../scripts/support/wait.ts";
 
 export const ROOT = fileURLToPath(new URL("../..", import.meta.url));
-/** As the README gives it. */
+/** The npx package specifier that the README uses. */
 export const NPX_DENO = "deno@2.9.6";
 const START_TIMEOUT_MS = 60_000;
 const END_TIMEOUT_MS = 20_000;
@@ -19,10 +19,10 @@ function isFree(port: number): boolean {
   }
 }
 
-/** The first of `count` ports in a row that are free, as are the peer ports that go with them. */
+/** Returns the first of `count` consecutive free ports whose peer ports are free too. */
 export function freePortRange(count: number): number {
   for (let attempt = 0; attempt < 100; attempt++) {
-    // Below the range from which the system takes ports for outgoing connections.
+    // Stay below the ephemeral port range.
     const first = 10_000 + Math.floor(Math.random() * 20_000);
     const ports = Array.from({ length: count }, (_, index) => first + index);
     if (ports.every((port) => isFree(port) && isFree(port + PEER_PORT_DISTANCE))) return first;
@@ -36,14 +36,15 @@ export interface FoundProcess {
   readonly command: string;
 }
 
-/** The processes, ended but unreaped ones aside, whose command line or working folder holds `marker`. */
+/** Returns the non-zombie processes whose command line or working directory contains `marker`. */
 export function processesWith(marker: string): FoundProcess[] {
   const found: FoundProcess[] = [];
   for (const { name } of Deno.readDirSync("/proc")) {
     if (!/^\d+$/.test(name)) continue;
     try {
       const command = Deno.readTextFileSync(`/proc/${name}/cmdline`).replaceAll("\0", " ");
-      // A server may write a title over its command line.
+      // Check the working directory too, because a server may overwrite its command line with a
+      // title.
       const isOwn = command.includes(marker) ||
         Deno.readLinkSync(`/proc/${name}/cwd`).includes(marker);
       if (!isOwn) continue;
@@ -52,7 +53,7 @@ export function processesWith(marker: string): FoundProcess[] {
       if (state === "Z" || state === "X") continue;
       found.push({ pid: Number(name), parentPid: Number(parentPid), command });
     } catch {
-      // It ended between listing and looking.
+      // The process exited after it was listed.
     }
   }
   return found;
@@ -62,16 +63,19 @@ function killNow(pid: number): void {
   try {
     Deno.kill(pid, "SIGKILL");
   } catch {
-    // It ended by itself.
+    // The process has already exited.
   }
 }
 
-/** `nohup` and background jobs of a script ignore these; what a test starts must not inherit that. */
+/**
+ * Command prefix that resets SIGINT and SIGHUP, which are inherited as ignored under `nohup` or in
+ * a background job.
+ */
 const DEFAULT_SIGNALS = ["env", "--default-signal=INT,HUP"];
 
-/** One `deno task cluster`, from the command to the last of its nodes. */
+/** One run of `deno task cluster`, including its nodes. */
 export class ClusterTool {
-  /** Temporary; its name is in the command line of every process of the run. */
+  /** Temporary directory. Its path appears in the command line of every process of the run. */
   readonly dir: string;
   readonly dataDir: string;
   readonly child: Deno.ChildProcess;
@@ -104,12 +108,12 @@ export class ClusterTool {
     return Deno.makeTempDirSync({ prefix: "pontoon-cluster-" });
   }
 
-  /** Everything printed so far. */
+  /** Combined output so far. */
   get output(): string {
     return this.#output;
   }
 
-  /** Waits until `text` is printed. */
+  /** Waits until the output contains `text`. */
   async prints(text: string): Promise<void> {
     await until(`"${text}" in ${this.dir}`, START_TIMEOUT_MS, () => {
       if (this.#output.includes(text)) return true;
@@ -118,7 +122,7 @@ export class ClusterTool {
     });
   }
 
-  /** The process that runs scripts/cluster.ts itself. */
+  /** Returns the process that runs `scripts/cluster.ts`. */
   runner(): FoundProcess {
     const runner = processesWith(this.dir).find(({ command }) =>
       / run .*scripts\/cluster\.ts /.test(command)
@@ -127,16 +131,16 @@ export class ClusterTool {
     return runner;
   }
 
-  /** The exit code of what was started, and everything it printed. */
+  /** Waits for the command to exit, and returns its exit code and output. */
   async ended(): Promise<{ code: number; output: string }> {
     const { code } = await this.child.status;
     await this.#collected;
     return { code, output: this.#output };
   }
 
-  /** Ends what is left and deletes the directory. */
+  /** Kills any remaining processes and deletes the directory. */
   async dispose(): Promise<void> {
-    // A process that npm is about to start, or that is renaming itself, shows only a moment later.
+    // Keep polling, because a process that is starting or changing its title may appear late.
     await until("everything is gone", END_TIMEOUT_MS, () => {
       const left = processesWith(this.dir).map(({ pid }) => pid);
       if (!this.#exited) left.push(this.child.pid);

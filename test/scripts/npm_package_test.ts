@@ -1,5 +1,5 @@
-// The repository as one npm package: packed from a git URL and installed in a folder that knows nothing of it, it gives
-// the command `pontoon` and the SDK, with no Deno in PATH.
+// Tests the repository as an npm package. Packed from a git URL and installed in an empty project,
+// it must provide the `pontoon` command and the SDK without Deno on the PATH.
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { BUILT_VARIABLE } from "../../scripts/support/node_script.ts";
@@ -16,7 +16,7 @@ console.log((await kv.get("greeting")).value.text);
 await kv.close();
 `;
 
-/** PATH without a Deno that the machine may have. */
+/** The PATH without any folder that contains Deno. */
 const path = (Deno.env.get("PATH") ?? "").split(":").filter((folder) => {
   try {
     return !Deno.statSync(`${folder}/deno`).isFile;
@@ -43,7 +43,7 @@ Deno.test("npm gives the command and the SDK, from a git URL by way of a tarball
   const parent = Deno.makeTempDirSync({ prefix: "pontoon-npm-" });
   let cluster;
   try {
-    // What npm installs from a git URL is the tarball that it packs of a clone.
+    // To install from a git URL, npm packs a clone into a tarball, so do the same here.
     const source = `git+file://${ROOT.replace(/\/$/, "")}`;
     const tarball = (await run(parent, "npm", "pack", "--silent", source)).trim().split("\n").at(
       -1,
@@ -61,7 +61,7 @@ Deno.test("npm gives the command and the SDK, from a git URL by way of a tarball
     cluster = new Deno.Command("npx", {
       args: ["--no-install", "pontoon", "cluster", ...args],
       cwd: folder,
-      // The node that came with the package, not one that the test runner has built.
+      // Run the packaged node instead of the test runner's bundle.
       env: { PATH: path, [BUILT_VARIABLE]: "" },
       stdin: "null",
       stdout: "null",

@@ -1,5 +1,6 @@
-// What is shipped: `deno task build`'s file starts a node from a foreign folder with the very command lines of the
-// Dockerfile and the systemd unit, and the files below scripts/deploy agree with each other and with the node.
+// Tests the deployment artifacts. The single-file build must start outside the repository with the
+// exact command lines of the Dockerfile and the systemd unit, and the files in `scripts/deploy`
+// must agree with each other and with the node.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { freePorts } from "../../scripts/support/ports.ts";
@@ -11,7 +12,7 @@ const ROOT = new URL("../../", import.meta.url);
 const START_TIMEOUT_MS = 60_000;
 const read = (path: string) => Deno.readTextFileSync(new URL(path, ROOT));
 
-/** Lines that end in a backslash go on in the next. */
+/** Joins backslash-continued lines, and drops comments and blank lines. */
 function joined(text: string): string[] {
   return text.replaceAll(/\\\n\s*/g, " ").split("\n").filter((line) => !/^\s*(#|$)/.test(line));
 }
@@ -29,13 +30,16 @@ function setting(name: string): string | undefined {
   return unit.find((line) => line.startsWith(`${name}=`))?.slice(name.length + 1);
 }
 
-/** How the container, after its init, and the service start a node, `deno` first. */
+/**
+ * The container's command line without its init process, and the service's below. Both start with
+ * `deno`.
+ */
 const [, , ...imageCommand]: string[] = JSON.parse(instructions("ENTRYPOINT")[0]);
 const unitCommand = setting("ExecStart")!.split(/\s+/).filter((word) =>
   word !== "$PONTOON_OPTIONS"
 );
 
-/** A folder with the built file in it, and nothing else of this repository. */
+/** Returns a temporary folder that contains only the built file. */
 async function shipped(): Promise<string> {
   const dir = Deno.makeTempDirSync({ prefix: "pontoon-shipped-" });
   await buildPontoon(`${dir}/pontoon.js`);
@@ -150,7 +154,8 @@ Deno.test("image, unit and task give a node the same engine settings", () => {
   assertEquals(settings(imageCommand), settings(task.split(" ")));
   assertEquals(settings(unitCommand), settings(task.split(" ")));
   assertEquals(setting("Restart"), "always");
-  // main.ts's exit codes for wrong options, an unusable data directory and a removed node.
+  // These are the node's exit codes for invalid options, an unusable data directory and a removed
+  // node.
   assertEquals(setting("RestartPreventExitStatus"), "64 73 78");
 });
 

@@ -1,4 +1,4 @@
-// The SDK's package on a branch of its own, as npm installs it by the repository's URL.
+// Tests committing the SDK package to a dedicated branch, from which npm can install it.
 
 import { assertEquals } from "@std/assert";
 import { commitFolder } from "../../scripts/release_client.ts";

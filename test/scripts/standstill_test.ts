@@ -1,5 +1,5 @@
-// A node whose event loop stands still is ended, and started again: by the local cluster's runner, by systemd's watchdog,
-// and by the container's health check.
+// Tests the three mechanisms that kill a node whose event loop is hung: the local cluster runner,
+// the container health check and the systemd watchdog.
 
 import { assert, assertEquals } from "@std/assert";
 import { Cluster } from "../../scripts/cluster/cluster.ts";
@@ -57,7 +57,7 @@ Deno.test({
     const path = `${folder}/notify`;
     const socket = Deno.listenDatagram({ transport: "unixpacket", path });
     const log = { log: (_, message) => assert(false, message), with: () => log };
-    // A second life finds the socket of the first.
+    // The second iteration must cope with the socket file left by the first.
     for (let life = 0; life < 2; life++) {
       const end = tellSupervisor(path, folder, log);
       const [sign] = await socket.receive();

@@ -1,4 +1,5 @@
-// `deno task token`: the file that a node reads stays readable for it, and a token that could not be shown is an error.
+// Tests that `deno task token` keeps the token file readable by the node and fails if it cannot
+// print the token.
 
 import { assertEquals, assertMatch } from "@std/assert";
 

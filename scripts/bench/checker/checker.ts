@@ -1,5 +1,6 @@
-// Measures the checker: synthetic histories of a million operations, in process and end to end from an NDJSON file, and
-// with --porcupine (a checkout) every history of Porcupine's tests, in turns with Porcupine itself.
+// Benchmarks the linearizability checker on synthetic histories of a million operations, in memory
+// and end to end from an NDJSON file. With `--porcupine`, which takes a checkout, it also compares
+// the checker with Porcupine on the histories from Porcupine's tests.
 //
 //   deno task bench:checker [--porcupine DIR] [--quick]
 
@@ -17,7 +18,7 @@ interface Row {
   readonly note: string;
 }
 
-/** Best of some after one warm-up, in milliseconds. */
+/** Returns the lowest CPU time in milliseconds of `runs` runs, after one warm-up run. */
 function best(run: () => unknown, runs: number): number {
   run();
   let least = Infinity;
@@ -36,7 +37,8 @@ function expectVerdict(verdict: Verdict, expected: Verdict["verdict"]): void {
 }
 
 const { porcupine, quick } = flagsOf({ porcupine: "", quick: false });
-// First, so that the compiler has met these histories alone, as in a program that checks one kind.
+// Run this first, so that the JIT has seen only these histories, as in a program that checks one
+// kind.
 if (porcupine !== undefined) showComparisons(await compareWithPorcupine(porcupine, quick));
 
 const rows: Row[] = [];
@@ -44,7 +46,7 @@ if (!quick) {
   const runs = 3;
   const folder = Deno.makeTempDirSync();
   try {
-    // First of these, so that its memory figure is its own without --porcupine.
+    // Run this first, so that without `--porcupine` the resident memory reflects only this history.
     const keyed = kvHistory(1_000_000, 100, 1000, 0.02);
     rows.push({
       name: "kv 1M",
@@ -67,7 +69,10 @@ if (!quick) {
   }
 }
 
-/** Registers that hold ten values in turn: no quick method is exact for them, and some are not decided. */
+/**
+ * Measures registers that cycle through ten values. No fast path applies, and some cases stay
+ * undecided.
+ */
 function fewValues(): Row[] {
   return [10, 30, 100].flatMap((processes) =>
     [0, 0.01, 0.05].map((unknownShare): Row => {
@@ -105,7 +110,10 @@ async function fromFile(
   return { name, ms, limitMs, note: `NDJSON, ${Math.round(Deno.statSync(path).size / 1e6)} MB` };
 }
 
-/** The histories that Porcupine's tests check in less than a tenth of a millisecond are one row. */
+/**
+ * Prints the comparison. The etcd logs are summed in one row, and listed only if Porcupine is
+ * faster.
+ */
 function showComparisons(compared: readonly Comparison[]): void {
   const times = ({ ms, porcupineMs }: Comparison) =>
     `${ms.toFixed(3)} | ${porcupineMs.toFixed(3)} | ${(porcupineMs / ms).toFixed(1)} |`;

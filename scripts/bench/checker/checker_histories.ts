@@ -1,4 +1,5 @@
-// Synthetic histories for the benchmark, from a simulated store: linearizable by construction. Deterministic.
+// Deterministic synthetic histories for the checker benchmark. They come from a simulated store, so
+// they are linearizable by construction.
 
 import type { Operation } from "../../../checker/mod.ts";
 
@@ -10,14 +11,14 @@ type Draft = {
   output: unknown;
 };
 
-/** A process between its call, the moment its request takes effect, and its return. */
+/** State of one simulated client, which cycles through call, effect and return. */
 interface Slot {
   process: number;
   phase: "idle" | "called" | "applied";
   operation: Draft | undefined;
-  /** No answer comes back … */
+  /** Whether the client will receive no response. */
   unknown: boolean;
-  /** … and then the request may have got lost on the way there. */
+  /** Whether the request itself is lost and never takes effect. Implies `unknown`. */
   lost: boolean;
 }
 
@@ -29,7 +30,9 @@ function numbers(seed: number): () => number {
   };
 }
 
-/** Runs `count` requests by `processes` concurrent clients, a share of them never answered. */
+/**
+ * Simulates `count` requests by `processes` concurrent clients. A share of the outcomes is unknown.
+ */
 function simulate(
   count: number,
   processes: number,
@@ -71,7 +74,7 @@ function simulate(
     } else {
       if (slot.unknown) {
         slot.operation!.output = undefined;
-        // A client that got no answer goes on under a new name, as Jepsen's do.
+        // As in Jepsen, a client continues with a new process ID after an unknown outcome.
         slot.process += processes;
       } else slot.operation!.return = clock++;
       slot.phase = "idle";
@@ -81,7 +84,10 @@ function simulate(
   return operations;
 }
 
-/** One register, half reads, half writes: of values never used before, or of `values` in turn. Starts at 0. */
+/**
+ * Generates reads and writes, half each, on a register that starts at 0. Writes cycle through
+ * `values` values.
+ */
 export function registerHistory(
   count: number,
   processes: number,
@@ -103,7 +109,10 @@ export function registerHistory(
   );
 }
 
-/** A store with revisions: half gets, the rest puts, conditional puts and deletes. */
+/**
+ * Generates a key-value history with revisions: half gets, and the rest puts, conditional puts and
+ * deletes.
+ */
 export function kvHistory(
   count: number,
   processes: number,
@@ -144,7 +153,7 @@ export function kvHistory(
   );
 }
 
-/** Appends, puts and gets of `clients` clients over ten keys, like Porcupine's c50 logs. */
+/** Generates appends, puts and gets on ten keys, like Porcupine's c50 logs. */
 export function independentKeysHistory(clients: number, count: number): Operation[] {
   const store = new Map<unknown, string>();
   let fresh = 0;
@@ -167,7 +176,7 @@ export function independentKeysHistory(clients: number, count: number): Operatio
   );
 }
 
-/** Writes the history as events, in the order of their places in the record. */
+/** Writes the history to `path` as NDJSON events in recorded order. */
 export async function toNdjson(history: readonly Operation[], path: string): Promise<void> {
   const events: (readonly [number, string])[] = [];
   for (const { process, call, return: end, input, output } of history) {

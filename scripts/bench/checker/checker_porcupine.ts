@@ -1,4 +1,5 @@
-// The checker and Porcupine in turns on the same histories: each file of Porcupine's own tests, and a long one made here.
+// Compares the checker with Porcupine in alternating rounds, on the histories from Porcupine's
+// tests and on one long generated history.
 
 import {
   appendKv,
@@ -18,20 +19,20 @@ export interface Comparison {
 }
 
 const MODELS = { "jepsen": casRegister, "kv": appendKv, "kv-whole": appendKvWhole } as const;
-/** What Porcupine answers, too. */
+/** Options that skip the counterexample, because Porcupine does not build one either. */
 const VERDICT_ONLY = { counterexample: false };
-/** Checks of each short file before the first time that counts: the compiler has seen all kinds then. */
+/** Maximum number of warm-up checks per file, which let the JIT see every kind of history. */
 const WARM_UP = 30;
 const WARM_UP_MS = 200;
 const ROUNDS = 20;
-/** How long a round of short checks lasts, about. */
+/** Target duration of one round of short checks. */
 const ROUND_MS = 5;
-/** After this long no further round begins. */
+/** Time per file after which no new round starts. */
 const FILE_MS = 4000;
-/** Operations of the long history, on ten keys: at 100,000 Porcupine takes over 20 GB. */
+/** Number of operations in the long history. At 100,000, Porcupine needs over 20 GB. */
 const LONG_COUNT = 20_000;
 
-/** Best times by file, on one core each. Fails where the two disagree. */
+/** Returns each checker's best single-core time per file. Throws if the verdicts differ. */
 export async function compareWithPorcupine(
   checkout: string,
   quick: boolean,
@@ -46,7 +47,8 @@ export async function compareWithPorcupine(
     for (const file of files) await warmUp(folder, file);
     for (const file of files) rows.push(await compare(porcupine, folder, file));
     if (folder === "jepsen" || quick) continue;
-    // Porcupine's tests leave out the others: they take it many gigabytes.
+    // Porcupine's tests skip the larger files too, because they need many gigabytes without
+    // partitioning.
     const whole = files.filter((file) => /\/c(01|10)-/.test(file));
     for (const file of whole) rows.push(await compare(porcupine, "kv-whole", file));
   }
@@ -104,7 +106,7 @@ async function compare(
   return { name, ms, porcupineMs };
 }
 
-/** The history as one of Porcupine's own logs. */
+/** Formats the history as a Porcupine key-value log. */
 function toLog(history: readonly Operation[]): string {
   const events: (readonly [number, string])[] = [];
   for (const { process, call, return: end, input, output } of history) {

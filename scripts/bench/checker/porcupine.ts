@@ -1,5 +1,5 @@
-// Porcupine itself, through the Go toolchain, on the recorded histories in its own checkout. The checkout is not
-// written to: the measuring test is laid over it (go test -overlay).
+// Runs Porcupine from a checkout through the Go toolchain. The timing test is added with
+// `go test -overlay`, so the checkout is not modified.
 
 const TEST = `package porcupine
 
@@ -38,7 +38,7 @@ func TestMeasureForComparison(t *testing.T) {
 }
 `;
 
-/** Which of its own models a file is for; `kv-whole` does not tell Porcupine that keys are independent. */
+/** Name of a Porcupine model. `kv-whole` is the key-value model without partitioning by key. */
 export type PorcupineModel = "jepsen" | "kv" | "kv-whole";
 
 export interface PorcupineResult {
@@ -46,9 +46,9 @@ export interface PorcupineResult {
   readonly linearizable: boolean;
 }
 
-/** Porcupine on one core, waiting to be asked. */
+/** A Porcupine process on one core that checks files on request. */
 export class Porcupine implements AsyncDisposable {
-  /** The checkout. */
+  /** Path of the checkout. */
   readonly folder: string;
   readonly #temporary: string;
   readonly #process: Deno.ChildProcess;
@@ -86,7 +86,7 @@ export class Porcupine implements AsyncDisposable {
     throw new Error(`Porcupine can't be built: ${new TextDecoder().decode(stderr)}`);
   }
 
-  /** Time of `count` checks of a file, parsed beforehand. */
+  /** Returns the verdict and the total time of `count` checks of a file, excluding parsing. */
   async check(model: PorcupineModel, file: string, count: number): Promise<PorcupineResult> {
     await this.#input.write(new TextEncoder().encode(`${count} ${model} ${file}\n`));
     for (;;) {

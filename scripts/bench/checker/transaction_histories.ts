@@ -1,7 +1,7 @@
-// Writes histories of transactions over lists, as a store of a known isolation would have answered them. Deterministic.
+// Generates deterministic list-append histories by simulating a store with a given isolation level.
 //
-// The shape is that of Jepsen's list-append workload: 1 to 4 steps, keys of which one is twice as busy as the next, and
-// a fresh key for one that has had its share of appends.
+// The workload follows Jepsen's: transactions have 1 to 4 steps, each active key is twice as
+// popular as the previous one, and a key is retired once it has received its quota of appends.
 
 import { randomFrom } from "../../../checker/test/random_history.ts";
 
@@ -11,9 +11,9 @@ export interface TransactionHistoryOptions {
   readonly isolation: "strict-serializable" | "snapshot-isolation";
   readonly format: "edn" | "ndjson";
   readonly seed?: number;
-  /** Appends that a key takes at most. */
+  /** Maximum number of appends per key. */
   readonly appendsMax?: number;
-  /** Share of transactions whose outcome stays unknown. */
+  /** Fraction of transactions whose outcome is unknown. */
   readonly unknownShare?: number;
 }
 
@@ -37,15 +37,15 @@ interface Client {
   outcome: "ok" | "fail" | "info";
 }
 
-/** A key's elements with the commits that appended them. */
+/** A key's elements and the commit number of each. */
 interface List {
   readonly elements: number[];
   readonly commits: number[];
-  /** The elements as text, for reads of the whole list. */
+  /** The serialized elements, cached for reads of the latest version. */
   text: string;
 }
 
-/** Returns the file's size in bytes. */
+/** Writes a history to `path` and returns its size in bytes. */
 export async function writeTransactionHistory(
   path: string,
   options: TransactionHistoryOptions,
@@ -58,14 +58,14 @@ export async function writeTransactionHistory(
   const lists = new Map<number, List>();
   const active = Array.from({ length: ACTIVE_KEYS }, (_, i) => i);
   const appended = new Map<number, number>();
-  // Zipf's law: half as many keys take twice as many appends.
+  // Quotas follow Zipf's law: a quota twice as large is half as likely.
   const newQuota = () => Math.floor(appendsMax ** random());
   const quota = new Map(active.map((key) => [key, newQuota()]));
   let lastKey = ACTIVE_KEYS - 1;
   let commit = 0;
 
   function newStep(): Step {
-    // The last of the active keys is the busiest: half of all steps.
+    // The last active key is the most popular and receives half of all steps.
     const place = Math.max(ACTIVE_KEYS - 1 - Math.floor(-Math.log2(1 - random())), 0);
     let key = active[place]!;
     if (random() < 0.5) return { isAppend: false, key, element: 0, seen: "" };
@@ -105,7 +105,10 @@ export async function writeTransactionHistory(
     }
   }
 
-  /** Whether another transaction has appended to one of its keys since its snapshot. */
+  /**
+   * Returns whether there is a write-write conflict with a transaction that committed after the
+   * snapshot.
+   */
   function collides({ steps, snapshot }: Client): boolean {
     return steps.some(({ isAppend, key }) =>
       isAppend && (listOf(key).commits.at(-1) ?? 0) > snapshot
@@ -193,7 +196,7 @@ export async function writeTransactionHistory(
         break;
       case "done":
         await write(client, client.outcome);
-        // A client that got no answer goes on under a new name, as Jepsen's do.
+        // As in Jepsen, a client continues with a new process ID after an unknown outcome.
         if (client.outcome === "info") client.process += processes;
         client.phase = "idle";
         busy--;

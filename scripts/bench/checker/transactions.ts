@@ -1,5 +1,5 @@
-// Measures the judgement of transactional histories, from a file, in a process and on a core of its own. The limit is on
-// processor time: what else the machine does must not count.
+// Benchmarks the transaction checker on a history file, in a child process pinned to one core. The
+// limit applies to CPU time, so other load on the machine does not count.
 //
 //   deno task bench:transactions [--count 1000000] [--format edn]
 
@@ -12,9 +12,9 @@ import { writeTransactionHistory } from "./transaction_histories.ts";
 const LIMIT_S = 20;
 const LIMIT_MB = 2000;
 
-/** What the measured process prints. */
+/** Result that the child process prints. */
 interface Measured {
-  /** Processor time. */
+  /** CPU time spent parsing the file. */
   readonly readMs: number;
   readonly judgeMs: number;
   readonly peakMb: number;

@@ -1,13 +1,14 @@
-// How long a partition takes to come from a snapshot, and to another node, by what is in it.
+// Measures how long a partition takes to load from a snapshot and to replicate to a new node,
+// depending on its contents.
 
 import { randomBytes } from "node:crypto";
 import { Redis } from "ioredis";
 import { clusterView, isReady, TestCluster, type TestNode } from "../../../test/support/cluster.ts";
 import { until } from "../../support/wait.ts";
 
-/** Small, so that next to nothing is left in the log. */
+/** A low snapshot threshold, so that almost nothing remains in the log. */
 const SNAPSHOT_LOG_BYTES = 1024 ** 2;
-/** Random: other values are compressed to next to nothing. */
+/** Padding that fills the log. It is random so that it does not compress. */
 const PADDING = randomBytes(SNAPSHOT_LOG_BYTES / 2);
 const PATIENCE_MS = 60_000;
 
@@ -16,7 +17,9 @@ async function partitionAt({ http }: TestNode) {
   return view?.partitions.find(({ partition }) => partition === 1);
 }
 
-/** Writes one key until a snapshot has all that was there before. Returns its size. */
+/**
+ * Overwrites a padding key until the node takes a new snapshot, and returns the snapshot's size.
+ */
 async function snapshot(node: TestNode, redis: Redis): Promise<number> {
   const before = (await partitionAt(node))?.snapshotBytes;
   return await until("a snapshot is there", PATIENCE_MS, async () => {
@@ -55,7 +58,7 @@ async function carry(fill: (redis: Redis) => Promise<void>) {
   return { megabytes, startMs, moveMs };
 }
 
-/** A row for each way to fill a partition. The first one says what a start and a new node take anyway. */
+/** Returns one row per fill function. The first serves as the baseline for the per-MB columns. */
 export async function measureCarrying(
   fills: Readonly<Record<string, (redis: Redis) => Promise<void>>>,
 ): Promise<Record<string, unknown>[]> {

@@ -1,5 +1,7 @@
-// A write path without consensus: HTTP, group commit to a file, two followers over TCP that sync too. What
-// is left between it and Pontoon is the price of Raft, conditions, checks and headers.
+// Baseline for replicated writes without consensus: HTTP, group commit to a file, and two followers
+// that sync over TCP. The gap between it and Pontoon is the cost of Raft, conditions, validation
+// and headers.
+//
 //   deno run -A ceiling.ts leader PORT DIR FOLLOWER_PORT FOLLOWER_PORT | follower PORT DIR
 
 import { Hono } from "hono";
@@ -31,7 +33,8 @@ if (role === "follower") {
         const count = await connection.read(buffer.subarray(filled));
         if (count === null) return;
         filled += count;
-        // Frames: u32 sequence, u32 length, bytes. Everything that is there is synced at once.
+        // A frame is a u32 sequence number, a u32 length and the payload. All complete frames share
+        // one sync.
         const view = new DataView(buffer.buffer);
         let end = 0;
         let sequence = 0;

@@ -1,5 +1,7 @@
-// One process that reads or sets keys with many calls in flight, on Node or Deno, through the SDK or ioredis. Prints
-// what it measured as JSON. Arguments: sdk|ioredis get|set IN_FLIGHT SECONDS ADDRESS MODULE PID,…
+// Closed-loop load generator that runs on Node or Deno and uses the SDK or ioredis. Prints its
+// results as JSON.
+//
+// Arguments: `sdk|ioredis get|set IN_FLIGHT SECONDS ADDRESS MODULE PID,…`
 
 import { readFileSync } from "node:fs";
 import process from "node:process";
@@ -8,10 +10,12 @@ const [kind, operation, inFlightText, secondsText, address, module, pids] = proc
 const [inFlight, seconds] = [inFlightText, secondsText].map(Number);
 const VALUE = "v".repeat(128);
 const KEYS = 1000;
-/** After as many calls most of the client is compiled. A time in their place would be too short on a busy machine. */
+/** Number of JIT warm-up calls. A fixed duration could be too short on a busy machine. */
 const WARM_CALLS = 5000;
 
-/** Of all nodes, user and system, in ms (Linux, 100 ticks a second). */
+/**
+ * Returns the total user and system CPU time of the nodes. Assumes Linux with 100 ticks per second.
+ */
 function nodesMs() {
   return pids.split(",").reduce((sum, pid) => {
     const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ").at(-1).split(" ");
@@ -47,7 +51,7 @@ const client = await clientOf();
 await Promise.all(Array.from({ length: KEYS }, (_, i) => client.set(`k${i}`)));
 let next = Math.floor(Math.random() * KEYS);
 
-/** Calls until `isOver`, and how long each took, the quickest first. */
+/** Issues calls until `isOver` returns true, and returns their latencies in ascending order. */
 async function load(isOver) {
   const latencies = [];
   await Promise.all(Array.from({ length: inFlight }, async () => {

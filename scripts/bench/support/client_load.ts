@@ -1,4 +1,5 @@
-// Loads a cluster from one process of its own, as programs do: through the SDK's package or ioredis, on Node or Deno.
+// Runs `client_load.mjs` in a child process, to load a cluster through the packaged SDK or ioredis
+// on Node or Deno.
 
 import { buildClient } from "../../build_client.ts";
 import { run } from "../../support/run.ts";
@@ -12,15 +13,15 @@ export interface ClientLoad {
   readonly operation: "get" | "set";
   readonly inFlight: number;
   readonly seconds: number;
-  /** host:port */
+  /** Server address as host:port. */
   readonly address: string;
-  /** Of the cluster's nodes. */
+  /** Process IDs of the cluster's nodes. */
   readonly pids: readonly number[];
 }
 
 export interface ClientResult {
   readonly perSecond: number;
-  /** Processor time of a call, here and in all nodes together. */
+  /** CPU time per call in the client. `nodesUs` is the total across all nodes. */
   readonly clientUs: number;
   readonly nodesUs: number;
   readonly p99Ms: number;
@@ -33,7 +34,9 @@ export class ClientLoader implements Disposable {
     this.#folder = folder;
   }
 
-  /** Builds the SDK's package, and installs ioredis beside it if it is wanted. */
+  /**
+   * Builds the SDK package in a temporary folder, and installs ioredis there if `withRedis` is set.
+   */
   static async prepare(withRedis: boolean): Promise<ClientLoader> {
     const folder = Deno.makeTempDirSync({ prefix: "pontoon-load-" });
     await buildClient(`${folder}/pontoon-client`);

@@ -1,4 +1,5 @@
-// Deno KV behind the same routes, as the baseline: one process, no replication.
+// Baseline server: unreplicated Deno KV behind Pontoon's key routes.
+//
 //   deno run -A --unstable-kv deno_kv.ts PORT PATH|:memory:
 
 import { Hono } from "hono";

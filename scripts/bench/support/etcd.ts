@@ -1,4 +1,5 @@
-// Three-node etcd clusters for comparison, from Debian's etcd-server, with its defaults.
+// Starts local etcd clusters with default settings for comparison, and encodes gRPC requests for
+// them.
 
 import { freePorts } from "../../support/ports.ts";
 import { until } from "../../support/wait.ts";
@@ -31,12 +32,12 @@ export class EtcdCluster implements AsyncDisposable {
     return cluster;
   }
 
-  /** Processes by the names of their nodes. */
+  /** Process IDs by node name. */
   get pids(): Map<string, number> {
     return new Map(this.#children.map(({ pid }, i) => [`e${i}`, pid]));
   }
 
-  /** Client URL of the leader. */
+  /** Returns the leader's client URL, or undefined if there is no leader. */
   async leader(): Promise<string | undefined> {
     for (const client of this.clients) {
       const status = await this.#post(client, "/v3/maintenance/status", {});
@@ -46,7 +47,7 @@ export class EtcdCluster implements AsyncDisposable {
     return undefined;
   }
 
-  /** Store revision: grows by one with each put. */
+  /** Returns the store revision, which increases by one per write. */
   async revision(): Promise<number> {
     const answer = await this.#post(this.clients[0], "/v3/kv/range", { key: "AA==" });
     return Number((answer.header as { revision: string }).revision);
@@ -63,23 +64,23 @@ export class EtcdCluster implements AsyncDisposable {
   }
 }
 
-/** Where benchmarks keep data: PONTOON_BENCH_DIR, or the system's temporary directory. */
+/** Returns `PONTOON_BENCH_DIR`, or undefined to use the system's temporary directory. */
 export function benchDir(): string | undefined {
   return Deno.env.get("PONTOON_BENCH_DIR");
 }
 
-/** A gRPC request body: a protobuf message of byte fields 1, 2, … after the five-byte prefix. */
+/** Encodes a gRPC request whose protobuf message has the given bytes fields, numbered from 1. */
 export function grpcBody(...fields: readonly Uint8Array[]): Uint8Array {
   return framed(fields.flatMap((field, i) => lengthDelimited(i + 1, field)));
 }
 
-/** The body of a transaction that puts each of `keys`. */
+/** Encodes a gRPC transaction that puts `value` to each of `keys`. */
 export function grpcTxnBody(keys: readonly Uint8Array[], value: Uint8Array): Uint8Array {
   const put = (key: Uint8Array) => [...lengthDelimited(1, key), ...lengthDelimited(2, value)];
   return framed(keys.flatMap((key) => lengthDelimited(2, lengthDelimited(2, put(key)))));
 }
 
-/** A field of a protobuf message that holds bytes. */
+/** Encodes a length-delimited protobuf field. */
 function lengthDelimited(field: number, bytes: Iterable<number>): number[] {
   const content = [...bytes];
   const message = [(field << 3) | 2];

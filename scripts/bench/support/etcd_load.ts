@@ -1,18 +1,21 @@
-// Loads an etcd cluster's leader with puts or linearizable gets of one key, or with transactions, by gRPC.
+// Loads an etcd leader over gRPC with single-key puts, linearizable gets, or transactions.
 
 import { type EtcdCluster, grpcBody, grpcTxnBody } from "./etcd.ts";
 import { h2load, type LoadResult } from "./h2load.ts";
 
 export interface EtcdLoad {
-  /** `Txn` puts three keys. */
+  /** The gRPC method. `Txn` puts three keys. */
   readonly method: "Put" | "Range" | "Txn";
   readonly connections: number;
-  /** Requests at a time on each connection; 1 unless said otherwise. */
+  /** Concurrent requests per connection. Default: 1. */
   readonly streams?: number;
   readonly seconds: number;
 }
 
-/** `folder` takes the requests' bodies. Rejects if etcd answered what it did not do. */
+/**
+ * Runs the load, writing request bodies to `folder`. Throws if etcd applied fewer writes than it
+ * acknowledged.
+ */
 export async function loadEtcd(
   cluster: EtcdCluster,
   folder: string,

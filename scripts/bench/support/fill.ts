@@ -1,14 +1,14 @@
-// Brings records into a cluster before something is measured.
+// Loads records into a cluster before a measurement.
 
-/** As the operation `put` of `POST /batch` has it. */
+/** A `put` operation of `POST /batch`. */
 export interface Put {
   readonly key: string;
   readonly value: string;
-  /** Seconds. */
+  /** TTL in seconds. */
   readonly ttl?: number;
 }
 
-/** Puts all of them; what a node does not take because it has too much to do is sent again. */
+/** Writes all records, retrying those that fail with status 429 or 5xx. */
 export async function putAll(http: string, puts: readonly Put[]): Promise<void> {
   for (let left = puts; left.length > 0;) {
     const response = await fetch(`http://${http}/batch`, {
@@ -24,7 +24,7 @@ export async function putAll(http: string, puts: readonly Put[]): Promise<void> 
   }
 }
 
-/** Puts `count` records, `size` in each request. */
+/** Writes `count` records in batches of `size`. */
 export async function fill(
   http: string,
   count: number,

@@ -1,5 +1,5 @@
-// What adding a node costs those who use the cluster meanwhile: an open-loop load beside it, and, as a
-// control, beside the start of a node that is no member, which on a small machine costs something too.
+// Measures how adding a node affects latency under open-loop load. The control starts an unrelated
+// node instead, because on a small machine any new process affects latency.
 
 import { sleep, until } from "../../support/wait.ts";
 import { clusterView, TestCluster } from "../../../test/support/cluster.ts";
@@ -16,12 +16,14 @@ const STEADY_MS = 10_000;
 const LOAD_SHARE = 0.3;
 const RETRY_MS = 1000;
 const SETTLE_TIMEOUT_MS = 120_000;
-/** Each look costs every node a report. */
+/** Interval between polls of the cluster view. Each poll makes every node build a report. */
 const LOOK_INTERVAL_MS = 250;
 const PEAK_CONNECTIONS = 66;
 const PEAK_SECONDS = 4;
 
-/** Bytes of snapshots that the nodes' logs say were sent whole, and how many. */
+/**
+ * Returns the number and total size of completed snapshot transfers, according to the nodes' logs.
+ */
 function snapshotsSent(cluster: TestCluster): { bytes: number; count: number } {
   let bytes = 0;
   let count = 0;
@@ -35,7 +37,7 @@ function snapshotsSent(cluster: TestCluster): { bytes: number; count: number } {
   return { bytes, count };
 }
 
-/** Waits until the node holds its share and no move is under way, as the others see it. */
+/** Waits until the node has at least `replicas` replicas and no move is in progress. */
 function settled(cluster: TestCluster, name: string, replicas: number): Promise<true> {
   return until(`${name} has its share`, SETTLE_TIMEOUT_MS, async () => {
     await sleep(LOOK_INTERVAL_MS);
@@ -45,12 +47,12 @@ function settled(cluster: TestCluster, name: string, replicas: number): Promise<
   });
 }
 
-/** An open-loop load beside which something happens. */
+/** Latencies of an open-loop load before, during and after a disturbance. */
 interface Disturbed {
   readonly rows: readonly Record<string, unknown>[];
-  /** The 99th percentile during it over the one before. */
+  /** Ratio of the p99 latency during the disturbance to the p99 before it. */
   readonly p99Ratio: number;
-  /** How long it took, ms. */
+  /** Duration of the disturbance. */
   readonly duringMs: number;
 }
 
@@ -60,7 +62,7 @@ async function disturbed(
   disturb: () => Promise<unknown>,
 ): Promise<Disturbed> {
   const [value, small] = [FILL_VALUE, VALUE].map((text) => new TextEncoder().encode(text));
-  // Half of the keys, so that what moves keeps its size.
+  // Use only half of the keys, so that the partitions keep most of their size.
   const load = new OpenLoop({
     perSecond,
     retryMs: RETRY_MS,
@@ -99,9 +101,9 @@ async function disturbed(
 
 interface Growth extends Disturbed {
   readonly perSecond: number;
-  /** Of snapshots that were sent. */
+  /** Total size of the snapshots sent. */
   readonly sentBytes: number;
-  /** Of the snapshots of what the new node holds. */
+  /** Total snapshot size of the new node's replicas, which is the minimum that must be sent. */
   readonly leastBytes: number;
 }
 
@@ -138,7 +140,7 @@ async function measureGrowth(): Promise<Growth> {
   return { ...growth, perSecond, sentBytes, leastBytes };
 }
 
-/** The same beside a fourth node that has nothing to do with the three: what its process alone costs them. */
+/** Measures the control: the effect of starting a fourth node that does not join the cluster. */
 async function measureControl(perSecond: number, forMs: number): Promise<Disturbed> {
   await using cluster = await startEven(PARTITIONS);
   await fill(cluster.nodes[0].http, KEYS, (i) => ({ key: `g${i}`, value: FILL_VALUE }));
@@ -152,7 +154,7 @@ async function measureControl(perSecond: number, forMs: number): Promise<Disturb
   return control;
 }
 
-/** Both in turns, this number of times. */
+/** Alternates the growth and control measurements for `rounds` rounds. */
 export async function measureGrowths(rounds: number) {
   const growths: Growth[] = [];
   const controls: Disturbed[] = [];

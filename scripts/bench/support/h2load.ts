@@ -1,15 +1,15 @@
-// Runs h2load (Debian's nghttp2-client) and reads what it measured.
+// Runs the h2load load generator (Debian's nghttp2-client) and parses its results.
 
 import { run } from "../../support/run.ts";
 
 export interface Load {
   readonly url: string;
-  /** Further paths at the same host, taken in turn. */
+  /** Additional paths on the same host, requested round-robin. */
   readonly paths?: readonly string[];
   readonly connections: number;
   readonly seconds: number;
   readonly http1: boolean;
-  /** Requests at a time on each connection; 1 unless said otherwise. */
+  /** Concurrent requests per connection. Default: 1. */
   readonly streams?: number;
   readonly method?: "PUT";
   readonly bodyFile?: string;
@@ -18,16 +18,19 @@ export interface Load {
 
 export interface LoadResult {
   readonly perSecond: number;
-  /** About as many were answered, those of the warm-up included. */
+  /** Estimated number of successful requests, including the warm-up. */
   readonly requests: number;
-  /** Mean time of a request, as h2load prints it. */
+  /** Mean request latency, as printed by h2load. */
   readonly mean: string;
   readonly failed: number;
 }
 
 const WARM_UP_SECONDS = 1;
 
-/** Loads one address; rejects if h2load says anything but success. */
+/**
+ * Runs h2load against one address. Throws if h2load itself fails, and counts failed requests in
+ * `failed`.
+ */
 export async function h2load(load: Load): Promise<LoadResult> {
   const args = ["-c", String(load.connections), "-t", "1", "-m", String(load.streams ?? 1)];
   args.push("-D", String(load.seconds), "--warm-up-time", String(WARM_UP_SECONDS));

@@ -1,8 +1,8 @@
-// How benchmarks measure: closed loops, contenders in turns, and what is made of the figures.
+// Measurement helpers for benchmarks: closed loops, alternating rounds and summary statistics.
 
 import process from "node:process";
 
-/** Processor time of this process so far, user and system: others on the machine don't count. */
+/** Returns the user and system CPU time of this process. */
 export function ownCpuMs(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1000;
@@ -14,20 +14,22 @@ export function median(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2;
 }
 
-/** The value below which the share `q` of the values lies. */
+/** Returns the `q` quantile of the values, for `q` between 0 and 1. */
 export function quantile(values: readonly number[], q: number): number {
   const sorted = values.toSorted((a, b) => a - b);
   return sorted[Math.min(sorted.length - 1, Math.floor(q * sorted.length))] ?? NaN;
 }
 
-/** The median of the ratios round by round: each round's pair saw the same machine. */
+/**
+ * Returns the median of the per-round ratios. Pairing by round cancels out changes in machine load.
+ */
 export function ratio(own: readonly number[], other: readonly number[]): number {
   return median(own.map((value, round) => value / other[round]));
 }
 
 /**
- * Each contender once a round, the next one first each time: a busy machine burdens all alike, and none has always what
- * the previous one left.
+ * Runs each contender once per round, rotating the order. Background load then affects all
+ * contenders alike, and none always runs first.
  */
 export async function inTurns<Name extends string, Result>(
   rounds: number,
@@ -52,7 +54,10 @@ export interface Loop {
   readonly perSecond: number;
 }
 
-/** Clients that call one time after the other, `inFlight` of them, for this long. */
+/**
+ * Runs `inFlight` concurrent clients for `seconds`. Each starts a new call when its previous one
+ * returns.
+ */
 export async function closedLoop(
   inFlight: number,
   seconds: number,
@@ -70,7 +75,7 @@ export async function closedLoop(
   return { count, perSecond: 1000 * count / (performance.now() - beganMs) };
 }
 
-/** How long one call takes. */
+/** Returns the duration of one call. */
 export async function timeMs(call: () => Promise<unknown>): Promise<number> {
   const beganMs = performance.now();
   await call();

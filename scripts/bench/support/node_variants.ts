@@ -1,10 +1,12 @@
-// A node whose disk is weaker on purpose, for measuring what durability costs. Never for real data.
+// Starts a node with durability deliberately disabled, to measure its cost. Never use it for real
+// data.
+//
 //   deno run … node_variants.ts no-sync|memory <flags of src/main.ts>
 
 import { startNode } from "../../../src/main.ts";
 import type { Disk, DiskFile, OpenOptions, Platform } from "../../../src/platform/ports.ts";
 
-/** A file whose syncs return at once. */
+/** Wraps a file so that its syncs do nothing. */
 function withoutSync(file: DiskFile): DiskFile {
   return {
     path: file.path,
@@ -20,7 +22,7 @@ function withoutSync(file: DiskFile): DiskFile {
   };
 }
 
-/** Writes reach the page cache, nothing waits for the device. */
+/** Wraps a disk so that writes reach the page cache but are never synced. */
 function noSyncDisk(disk: Disk): Disk {
   return {
     open: (path: string, options?: OpenOptions) => withoutSync(disk.open(path, options)),
@@ -36,7 +38,10 @@ function noSyncDisk(disk: Disk): Disk {
   };
 }
 
-/** Log writes go nowhere: only the start of each file, which recovery reads back, is kept. */
+/**
+ * Wraps a disk so that WAL writes are discarded, except in the first MiB of a file, which recovery
+ * reads.
+ */
 function noLogDisk(disk: Disk): Disk {
   const kept = 1024 * 1024;
   const base = noSyncDisk(disk);

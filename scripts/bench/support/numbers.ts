@@ -1,9 +1,12 @@
-// The arguments of a benchmark: flags, or whole numbers in fixed places, each with a default. What is none of them gets
-// the usage and no run.
+// Parses benchmark arguments: flags or positional integers, each with a default. Invalid arguments
+// print the usage and exit.
 
 import { parseArgs } from "node:util";
 
-/** What a flag is where it is not given: a number, some numbers, no text, or off. */
+/**
+ * A flag's default, which also sets its type: a number, a list of numbers, an optional string or a
+ * switch.
+ */
 type Default = number | readonly number[] | "" | false;
 type Value<Kind> = Kind extends number ? number
   : Kind extends readonly number[] ? readonly number[]
@@ -12,7 +15,10 @@ type Value<Kind> = Kind extends number ? number
 type Defaults = Readonly<Record<string, Default>>;
 type Flags<Of> = { readonly [Name in keyof Of]: Value<Of[Name]> };
 
-/** The flags in `args`, and the words beside them; undefined if a flag is unknown or takes no such value. */
+/**
+ * Parses flags and positional words. Returns undefined if a flag is unknown or has an invalid
+ * value.
+ */
 export function parseFlags<const Of extends Defaults>(
   args: readonly string[],
   defaults: Of,
@@ -52,7 +58,7 @@ function endWith(usage: string): never {
   return Deno.exit(Deno.args.includes("--help") ? 0 : 64);
 }
 
-/** The flags of the command line; prints them with their defaults and ends if it has anything else. */
+/** Parses the command-line flags. Prints the usage and exits on any other argument. */
 export function flagsOf<const Of extends Defaults>(defaults: Of): Flags<Of> {
   const parsed = parseFlags(Deno.args, defaults);
   if (parsed?.words.length === 0) return parsed.flags;
@@ -62,7 +68,10 @@ export function flagsOf<const Of extends Defaults>(defaults: Of): Flags<Of> {
   return endWith(`usage, with the defaults: ${flags.join(" ")}`);
 }
 
-/** Likewise with the names of parts to run, all where none is named; `usage` is what is printed. */
+/**
+ * Parses flags and the names of the parts to run, which default to all. Prints `usage` and exits on
+ * error.
+ */
 export function partsAndFlags<const Of extends Defaults>(
   usage: string,
   parts: readonly string[],
@@ -73,7 +82,10 @@ export function partsAndFlags<const Of extends Defaults>(
   return { ...parsed.flags, parts: parsed.words.length === 0 ? parts : parsed.words };
 }
 
-/** A list of positive whole numbers for each of `defaults`, or undefined if `args` are something else. */
+/**
+ * Parses one list of positive integers per entry of `defaults`. Returns undefined if `args` are
+ * invalid.
+ */
 export function parseNumbers(
   args: readonly string[],
   defaults: readonly string[],
@@ -84,7 +96,7 @@ export function parseNumbers(
   return lists.every((list) => list.every(isCount)) ? lists : undefined;
 }
 
-/** The numbers of the command line; prints `usage` and ends if they are not what it says. */
+/** Parses the positional command-line integers. Prints `usage` and exits if they are invalid. */
 export function numbersOf(usage: string, ...defaults: string[]): number[][] {
   return parseNumbers(Deno.args, defaults) ??
     endWith(`usage: ${usage}   (by default ${defaults.join(" ")})`);

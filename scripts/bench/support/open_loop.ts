@@ -1,36 +1,37 @@
-// Open-loop load: requests are due at fixed moments whether or not earlier ones were answered, and each is
-// timed from the moment it was due, so that a stall shows in every request it delayed. HTTP/1.1 over bare
-// connections, because a general client would cost as much as the nodes under test.
+// Open-loop load generator. Requests are scheduled at a fixed rate regardless of responses, and
+// latency is measured from the scheduled time, which avoids coordinated omission. It speaks
+// HTTP/1.1 on raw connections, because a general client would use as much CPU as the nodes under
+// test.
 
 import { sleep } from "../../support/wait.ts";
 import { quantile } from "./measure.ts";
 
-/** One request to send. */
+/** A request to send. */
 export interface Shot {
-  /** host:port */
+  /** Server address as host:port. */
   readonly host: string;
   readonly method: "PUT" | "GET";
   readonly path: string;
   readonly body?: Uint8Array;
 }
 
-/** How one request went. */
+/** Result of one request. */
 export interface ShotResult {
-  /** When it was due, ms since the load began. */
+  /** Scheduled time, relative to the start of the load. */
   readonly dueMs: number;
-  /** From then to its last answer. */
+  /** Time from `dueMs` to the final response. */
   readonly latencyMs: number;
-  /** The first attempt failed. */
+  /** Whether the first attempt failed. */
   readonly retried: boolean;
-  /** The status of the last attempt; 0 if the connection broke. */
+  /** HTTP status of the last attempt, or 0 if the connection failed. */
   readonly status: number;
 }
 
 export interface OpenLoopOptions {
   readonly perSecond: number;
-  /** The request that is due at `dueMs`, the `n`th. */
+  /** Returns the `n`th request. */
   readonly shot: (n: number) => Shot;
-  /** How long a request that fails is tried again. */
+  /** Time for which a failed request is retried. */
   readonly retryMs: number;
 }
 
@@ -38,10 +39,13 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 const TICK_MS = 2;
 const RETRY_PAUSE_MS = 25;
-/** Beyond this the machine is too slow for the load, and the run says so. */
+/**
+ * Maximum number of requests in flight. Exceeding it fails the run, because the machine is too
+ * slow.
+ */
 const CONNECTIONS_MAX = 4000;
 
-/** One connection, one request at a time. */
+/** An HTTP/1.1 connection with one request in flight at a time. */
 class Line {
   readonly #connection: Deno.TcpConn;
   readonly #buffer = new Uint8Array(16 * 1024);
@@ -61,11 +65,11 @@ class Line {
     try {
       this.#connection.close();
     } catch {
-      // It was closed by the other side.
+      // The connection is already closed.
     }
   }
 
-  /** Sends a request and reads its answer; returns the status. Throws when the connection breaks. */
+  /** Sends a request and returns the response status. Throws if the connection fails. */
   async send({ host, method, path, body }: Shot): Promise<number> {
     const length = method === "PUT" ? `content-length: ${body?.length ?? 0}\r\n` : "";
     const type = method === "PUT" ? "content-type: text/plain\r\n" : "";
@@ -90,13 +94,13 @@ class Line {
       const end = text.indexOf("\r\n\r\n");
       if (end < 0) continue;
       const length = Number(/\r\ncontent-length: (\d+)/i.exec(text)?.[1] ?? 0);
-      // Bodies here are ASCII: a byte is a character.
+      // Response bodies are ASCII, so the character count equals the byte count.
       if (text.length >= end + 4 + length) return Number(text.slice(9, 12));
     }
   }
 }
 
-/** A load that runs until it is stopped. */
+/** An open-loop load that runs until it is stopped. */
 export class OpenLoop {
   readonly #options: OpenLoopOptions;
   readonly #idle = new Map<string, Line[]>();
@@ -111,7 +115,7 @@ export class OpenLoop {
     this.#done = this.#run();
   }
 
-  /** Milliseconds since the load began. */
+  /** Returns the time since the load started. */
   nowMs(): number {
     return performance.now() - this.#startedMs;
   }
@@ -160,7 +164,7 @@ export class OpenLoop {
     }
   }
 
-  /** Sends nothing more; resolves when all that was sent is answered. */
+  /** Stops scheduling requests and resolves when all requests in flight have finished. */
   async stop(): Promise<void> {
     this.#stopping = true;
     await this.#done;
@@ -172,7 +176,7 @@ function isGood(status: number): boolean {
   return status >= 200 && status < 300;
 }
 
-/** How requests went that were due within `ms`, as a row of a table. */
+/** Summarizes the requests scheduled in a window of `ms` milliseconds as a table row. */
 export function shotsRow(shots: readonly ShotResult[], ms: number) {
   const latencies = shots.map(({ latencyMs }) => latencyMs);
   return {

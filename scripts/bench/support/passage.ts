@@ -1,10 +1,10 @@
-// How long bytes are on their way over a long link that loses some: TCP sends these again after a while, and holds back
-// what comes after them.
+// Models the delay of a lossy long-distance TCP link. A lost packet is retransmitted after a
+// timeout and blocks the packets behind it.
 
-/** The least time after which Linux sends a lost packet again, beside a round trip. */
+/** Linux's minimum retransmission timeout, which is added to one round trip. */
 const RETRANSMISSION_MS = 200;
 
-/** One direction of a connection. */
+/** Delay model for one direction of a connection. */
 export class Passage {
   readonly #delayMs: number;
   readonly #lossChance: number;
@@ -15,7 +15,7 @@ export class Passage {
     this.#lossChance = lossChance;
   }
 
-  /** Resolves when a piece that leaves now has arrived, after all before it. */
+  /** Resolves when a chunk sent now would arrive. Chunks arrive in order. */
   next(): Promise<void> {
     const nowMs = performance.now();
     const isLost = Math.random() < this.#lossChance;

@@ -1,4 +1,4 @@
-// Programs beside the nodes: what a benchmark can't do without, and what runs until it is over.
+// Helpers for the external programs that benchmarks require or run in the background.
 
 import { findProgram } from "../../../test/support/needs.ts";
 
@@ -6,14 +6,14 @@ export function hasPrograms(...names: string[]): boolean {
   return names.every((name) => findProgram(name) !== undefined);
 }
 
-/** Ends the benchmark with a word on what to install, unless all of `names` are there. */
+/** Prints an installation hint and exits with code 0 if any of `names` is missing. */
 export function needPrograms(packages: string, ...names: string[]): void {
   if (hasPrograms(...names)) return;
   console.log(`skipped: needs ${names.join(" and ")} (apt-get install ${packages})`);
   Deno.exit(0);
 }
 
-/** A program that is killed when disposed of. */
+/** A background process that is killed on disposal. */
 export class Background implements AsyncDisposable {
   readonly pid: number;
   readonly #child: Deno.ChildProcess;
@@ -28,7 +28,7 @@ export class Background implements AsyncDisposable {
     try {
       this.#child.kill("SIGKILL");
     } catch {
-      // It ended by itself.
+      // The process has already exited.
     }
     await this.#child.status;
   }

@@ -1,4 +1,4 @@
-// Runs redis-benchmark, which comes with Redis' tools.
+// Runs `redis-benchmark` and parses its results.
 
 import { run } from "../../support/run.ts";
 
@@ -8,20 +8,22 @@ export interface RedisLoad {
   readonly pipeline: number;
   readonly connections: number;
   readonly valueBytes: number;
-  /** Keys are drawn at random from this many. */
+  /** Size of the key space, from which keys are drawn at random. */
   readonly keys: number;
   readonly requests: number;
-  /** As a client of a cluster does it: each key's requests go to the node that serves its slot. */
+  /** Whether to use cluster mode, which sends each request to the node that serves its slot. */
   readonly cluster?: boolean;
 }
 
-/** redis-benchmark ends at the first refusal, such as a busy machine's change of leader: it is run again, a few times. */
+/**
+ * Maximum number of runs. `redis-benchmark` exits on the first error, which an election can cause.
+ */
 const ATTEMPTS_MAX = 5;
 
-/** Of a first, short run, by which the length of the other is chosen. */
+/** Number of requests in the calibration run that sizes the real run. */
 const TRIAL_REQUESTS = 20_000;
 
-/** Loads a server for about as long. */
+/** Loads a server for approximately `seconds`. */
 export async function redisBenchmarkFor(
   load: Omit<RedisLoad, "requests">,
   seconds: number,
@@ -32,7 +34,7 @@ export async function redisBenchmarkFor(
   return { requests: TRIAL_REQUESTS + requests, perSecond };
 }
 
-/** Requests a second that it reports. */
+/** Returns the reported requests per second, retrying a failed run. */
 async function redisBenchmark(load: RedisLoad): Promise<number> {
   for (let attempt = 1;; attempt++) {
     try {
@@ -51,7 +53,7 @@ async function runOnce(load: RedisLoad): Promise<number> {
     ...["-d", String(valueBytes), "-c", String(connections), "-P", String(pipeline)],
     ...(load.cluster ? ["--cluster"] : []),
   ]);
-  // Of a cluster it tells the nodes first.
+  // In cluster mode, a list of nodes precedes the CSV output.
   const [, rate] = new RegExp(`^"${test}","([\\d.]+)"`, "im").exec(text) ?? [];
   if (Number(rate) > 0) return Number(rate);
   throw new Error(`redis-benchmark failed: ${text}`);

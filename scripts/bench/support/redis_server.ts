@@ -1,10 +1,10 @@
-// A Redis to compare with.
+// Starts a Redis server for comparison.
 
 import { freePorts } from "../../support/ports.ts";
 import { run } from "../../support/run.ts";
 import { Background } from "./programs.ts";
 
-/** A Redis of one node, ended when disposed of. */
+/** A single Redis server that is killed on disposal. */
 export class RedisServer implements AsyncDisposable {
   readonly port: number;
   readonly #program: Background;
@@ -28,7 +28,7 @@ export class RedisServer implements AsyncDisposable {
   }
 }
 
-/** Whether something that speaks Redis' protocol takes writes there. */
+/** Returns whether `redis-cli` can run a SET against the port. */
 export function answers(port: number): Promise<boolean> {
   return run("redis-cli", ["-p", String(port), "SET", "bench", "1"]).then(() => true, () => false);
 }

@@ -1,14 +1,14 @@
-// A cluster whose nodes reach each other through relays (relays.ts), in a process of their own: a link can be long, lose
-// packets, or swallow all that a node says.
+// A cluster whose peer links run through the TCP proxies of `relays.ts`, which can add delay,
+// simulate packet loss or blackhole a node.
 
 import { TestCluster } from "../../../test/support/cluster.ts";
 import { freePorts } from "../../support/ports.ts";
 
-/** What all links are like. */
+/** Properties shared by all links. */
 export interface LinkKind {
-  /** One way. */
+  /** One-way delay. */
   readonly delayMs?: number;
-  /** Of pieces that get lost and have to be sent again. */
+  /** Probability that a chunk is lost and retransmitted. */
   readonly lossChance?: number;
 }
 
@@ -20,7 +20,7 @@ export class RelayedCluster implements AsyncDisposable {
   readonly #child: Deno.ChildProcess;
   readonly #writer: WritableStreamDefaultWriter<Uint8Array>;
 
-  /** Three nodes; does not wait for them to be ready. */
+  /** Starts three nodes and the proxy process. Does not wait for the nodes to become ready. */
   constructor(flags: readonly string[], partitions = 1, kind: LinkKind = {}) {
     const pairs = NAMES.flatMap((from) =>
       NAMES.filter((to) => to !== from).map((to) => ({ from, to }))
@@ -49,7 +49,10 @@ export class RelayedCluster implements AsyncDisposable {
     this.#writer = this.#child.stdin.getWriter();
   }
 
-  /** Swallows everything to and from `node`, connections staying open; undefined heals. */
+  /**
+   * Drops all traffic to and from `node` while keeping its connections open. Undefined heals the
+   * fault.
+   */
   async swallow(node: string | undefined): Promise<void> {
     await this.#writer.write(new TextEncoder().encode(`${node ?? ""}\n`));
   }

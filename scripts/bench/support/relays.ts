@@ -1,5 +1,6 @@
-// TCP relays for directed links, as long as they are told, able to swallow what flows to and from one node while its
-// connections stay open. Told on standard input, a line a change: the node's name, or an empty line to heal.
+// TCP proxies for directed peer links, with configurable delay and loss. Each line on standard
+// input names a node whose traffic is dropped while its connections stay open. An empty line heals
+// the fault.
 
 import { TextLineStream } from "@std/streams";
 import { Passage } from "./passage.ts";
@@ -32,19 +33,20 @@ async function pump(link: Link, from: Deno.TcpConn, to: Deno.TcpConn): Promise<v
         await arrival;
         for (let at = 0; at < count;) at += await to.write(buffer.subarray(at, count));
       });
-      // Several pieces are under way at a time on a long link only.
+      // Pipeline chunks only on a delayed link. Otherwise wait for each write, which preserves
+      // backpressure.
       if (delayMs === 0) await sent;
       else sent.catch(() => {});
     }
     await sent;
   } catch {
-    // One side broke: both go.
+    // One side failed, so close both.
   }
   for (const connection of [from, to]) {
     try {
       connection.close();
     } catch {
-      // Closed by the other direction.
+      // The other direction has already closed the connection.
     }
   }
 }

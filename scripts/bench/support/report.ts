@@ -1,6 +1,6 @@
-// Tables on the terminal and the same rows as JSON under out/bench.
+// Prints benchmark results as tables and saves them as JSON in `out/bench`.
 
-/** Prints rows of equal fields as an aligned table. */
+/** Prints the rows as an aligned table with one column per field. */
 export function printTable(rows: readonly Record<string, unknown>[]): void {
   if (rows.length === 0) return;
   const names = [...new Set(rows.flatMap((row) => Object.keys(row)))];
@@ -12,7 +12,7 @@ export function printTable(rows: readonly Record<string, unknown>[]): void {
   }
 }
 
-/** Writes the rows to out/bench/NAME.json, beside the machine they were measured on. */
+/** Writes the rows to `out/bench/NAME.json`, with the time and a description of the machine. */
 export function writeJson(name: string, rows: unknown): void {
   const dir = decodeURIComponent(new URL("../../../out/bench", import.meta.url).pathname);
   Deno.mkdirSync(dir, { recursive: true });

@@ -1,4 +1,5 @@
-// Clusters of three for bench:scale: even leaders, keys by who leads them, and closed loads on them.
+// Helpers for `bench:scale`: three-node clusters with balanced leaders, keys grouped by leader, and
+// closed-loop load.
 
 import { slotOf } from "../../../src/base/slot.ts";
 import { until } from "../../support/wait.ts";
@@ -8,12 +9,12 @@ import { wrk } from "./wrk.ts";
 
 export const VALUE = "v".repeat(128);
 const KEYS_PER_PARTITION = 4;
-/** Before each measurement: how fast V8 has made the code depends on what it ran lately. */
+/** Duration of the warm-up before each measurement. V8 optimizes for the most recent workload. */
 const WARM_UP_SECONDS = 2;
 
-/** Three nodes that lead as many partitions each. */
+/** Starts three nodes and waits until leadership is balanced. */
 export async function startEven(partitions: number): Promise<TestCluster> {
-  // Growth reads the nodes' logs.
+  // The growth benchmark reads info-level messages from the logs.
   const cluster = TestCluster.start({ nodes: 3, partitions, flags: ["--log-level", "info"] });
   await cluster.ready(60_000);
   await until("leaders are even", 60_000, async () => {
@@ -34,7 +35,7 @@ async function leaderCounts(node: TestNode): Promise<number[]> {
   );
 }
 
-/** A few keys of every partition, by the name of the node that leads it. */
+/** Returns `KEYS_PER_PARTITION` keys of each partition, grouped by the name of its leader. */
 export async function keysByLeader(node: TestNode): Promise<Map<string, string[]>> {
   const view = await viewOf(node);
   const names = new Map(view.members.map(({ nodeId, name }) => [nodeId, name]));
@@ -55,22 +56,22 @@ export async function keysByLeader(node: TestNode): Promise<Map<string, string[]
   return keys;
 }
 
-/** Where a key is sent to. */
+/** The node to which requests for a key are sent. */
 export type Target = "leader" | "any";
 
 let seed = 0;
 
 export interface Throughput {
-  /** Requests of all nodes together. */
+  /** Requests per second across all nodes. */
   readonly perSecond: number;
   /**
-   * Processor time of the node that took most, microseconds by request of the whole cluster: what would bound
-   * the rate if each node had a core for itself.
+   * CPU time of the busiest node in microseconds per cluster-wide request. It would limit the rate
+   * if each node had a dedicated core.
    */
   readonly busiestUs: number;
 }
 
-/** A closed load; throws if a request fails. */
+/** Measures throughput under closed-loop load. Throws if any request fails. */
 export async function throughput(
   cluster: TestCluster,
   keys: ReadonlyMap<string, readonly string[]>,

@@ -1,8 +1,11 @@
-// Clusters of two versions side by side, for benchmarks that compare them in turns.
+// Starts clusters of two versions for benchmarks that compare them.
 
 import { TestCluster, type TestClusterOptions } from "../../../test/support/cluster.ts";
 
-/** One of this version, `this`, and if `against` names the folder of another one, one of that, `other`; both are ready. */
+/**
+ * Starts a cluster `this` from this checkout and, if `against` is set, a cluster `other` from that
+ * checkout. Resolves when both are ready.
+ */
 export async function startVersions(
   against: string | undefined,
   optionsOf: (checkout: string | undefined) => TestClusterOptions,

@@ -1,9 +1,11 @@
-// Runs wrk, which loads one address from one thread: at random over given paths, so that requests in step
-// with each other don't all meet the same partition.
+// Runs the wrk load generator with one thread against one address. Paths are chosen at random, so
+// that requests in lockstep do not all hit the same partition.
 
 import { run } from "../../support/run.ts";
 
-/** All requests are made before the first is sent: the nodes share their cores with this. */
+/**
+ * Lua script for wrk. It builds all requests in advance, because wrk shares the CPU with the nodes.
+ */
 const SCRIPT = `
 local requests = {}
 function init(args)
@@ -27,28 +29,28 @@ end
 `;
 
 export interface WrkLoad {
-  /** host:port */
+  /** Server address as host:port. */
   readonly host: string;
   readonly paths: readonly string[];
   readonly method: "PUT" | "GET" | "POST";
-  /** Each path is sent with each of them; one line each. */
+  /** Request bodies, each on a single line. Every path is combined with every body. */
   readonly bodies?: readonly string[];
-  /** text/plain unless said otherwise. */
+  /** Content type of the bodies. Default: text/plain. */
   readonly contentType?: string;
   readonly connections: number;
   readonly seconds: number;
-  /** Of the order in which the paths come. */
+  /** Seed for the random order of requests. */
   readonly seed: number;
 }
 
 export interface WrkResult {
   readonly requests: number;
   readonly perSecond: number;
-  /** Broken, or answered with anything but success. */
+  /** Number of socket errors and error responses. */
   readonly failed: number;
 }
 
-/** Loads one address with closed connections; rejects if wrk itself fails. */
+/** Runs a closed-loop load against one address. Throws if wrk itself fails. */
 export async function wrk(load: WrkLoad): Promise<WrkResult> {
   const folder = Deno.makeTempDirSync({ prefix: "pontoon-wrk-" });
   try {

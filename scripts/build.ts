@@ -7,8 +7,8 @@ import { bundle, ROOT } from "./support/bundle.ts";
 const DEFAULT_OUT = "out/pontoon.js";
 const HELP = `Usage: deno task build [FILE]
 
-Writes the node, the command line and the token maker as one file to FILE [${DEFAULT_OUT}], which
-"deno run" starts from any folder, without configuration, cache or network.
+Bundles the node, the CLI and the token tool into FILE [${DEFAULT_OUT}]. "deno run" can start
+that file from any folder, without configuration, a cache or network access.
 Exit codes: 0 built, 1 failed, 64 usage.`;
 const EXIT_USAGE = 64;
 

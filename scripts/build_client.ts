@@ -7,15 +7,15 @@ import { bundle, ROOT } from "./support/bundle.ts";
 const DEFAULT_OUT = "out/client";
 const HELP = `Usage: deno task build:client [DIR]
 
-Writes the SDK as the npm package "pontoon-client" to DIR [${DEFAULT_OUT}]: an ES module without
-dependencies, and its types. Publish it with npm publish, or npm install it by its path.
+Writes the SDK to DIR [${DEFAULT_OUT}] as the npm package "pontoon-client": an ES module without
+dependencies, and its types. Publish it with npm publish, or install it by path with npm install.
 Exit codes: 0 built, 1 failed, 64 usage.`;
 const EXIT_USAGE = 64;
 
 const README = `# pontoon-client
 
-Client of Pontoon, a partitioned, linearizable key-value store. Depends on nothing: Node 20 and later,
-Deno, browsers.
+Client for Pontoon, a partitioned, linearizable key-value store. It has no dependencies and runs on
+Node 20 and later, Deno and browsers.
 
 \`\`\`js
 import { connect } from "pontoon-client"; // without npm: from "./pontoon-client/mod.js"
@@ -28,13 +28,13 @@ if (!result.ok) console.log("another client was faster: revision", result.revisi
 await kv.close();
 \`\`\`
 
-The types say the rest.
+The type declarations document the full API.
 `;
 
 const PACKAGE = {
   name: "pontoon-client",
   version: PONTOON_VERSION,
-  description: "Client of Pontoon, a partitioned, linearizable key-value store",
+  description: "Client for Pontoon, a partitioned, linearizable key-value store",
   license: "MIT",
   type: "module",
   main: "./mod.js",

@@ -112,7 +112,7 @@ class Run {
   #add(): NodeSpec {
     const { numbers, highest, first } = this.#roster;
     if (numbers.length >= NODES_MAX) {
-      throw new ClusterError(`this machine runs at most ${NODES_MAX} nodes of a cluster`);
+      throw new ClusterError(`Cannot add a node: a local cluster has at most ${NODES_MAX} nodes`);
     }
     if (this.#stopping !== undefined) throw new ClusterError("the cluster is stopping");
     const number = highest + 1;
@@ -156,7 +156,7 @@ class Run {
       }
       const running = status.some((node) => node.state !== "ended");
       if (!running && this.#restartsPending === 0 && this.#cluster.allEnded) {
-        this.#fail("every node has ended");
+        this.#fail("all nodes have exited");
       }
       await this.#unlessStopping(new Promise((resolve) => setTimeout(resolve, STATUS_INTERVAL_MS)));
     }
@@ -176,7 +176,7 @@ class Run {
     if (!this.#ready) return this.#fail(`${name} could not start: ${node.reason()}`);
     const log = `log ${shortPath(logPath)}`;
     if (this.#mayRestart(name)) {
-      print(`${name} died: ${node.reason()} (${log}); it is started again`);
+      print(`${name} died: ${node.reason()} (${log}); restarting it`);
       this.#restartsPending++;
       setTimeout(() => {
         this.#restartsPending--;
@@ -188,7 +188,7 @@ class Run {
     const flags = nodeFlags(node.spec, shape).map(quote).join(" ");
     print(
       `${name} died: ${node.reason()} (${log})\n` +
-        `  start it again: deno task node ${flags}`,
+        `  to restart it: deno task node ${flags}`,
     );
   }
 

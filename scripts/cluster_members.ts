@@ -12,10 +12,10 @@ import { isSettled, MoveProgress, newestOf } from "./cluster/move_progress.ts";
 import { ClusterError, type NodeSpec } from "./cluster/options.ts";
 import { sleep } from "./support/wait.ts";
 
-const HELP = `deno task cluster:add: one node more in a running local cluster
-deno task cluster:remove NAME: one node less
+const HELP = `deno task cluster:add: add a node to a running local cluster
+deno task cluster:remove NAME: remove a node from it
 
-  --data DIR   the cluster's directory, as deno task cluster was given it   [.pontoon]
+  --data DIR   the directory that was given to deno task cluster   [.pontoon]
   --help
 `;
 
@@ -76,7 +76,7 @@ async function remove(dataDir: string, name: string): Promise<void> {
   const nodes = await control.nodes();
   if (!nodes.some((node) => node.name === name)) {
     const names = nodes.map((node) => node.name).join(", ");
-    throw new ClusterError(`there is no node ${name}; there are ${names}`);
+    throw new ClusterError(`unknown node ${name}; the nodes are ${names}`);
   }
   const others = nodes.filter((node) => node.name !== name);
   {
@@ -89,7 +89,7 @@ async function remove(dataDir: string, name: string): Promise<void> {
     return newest !== undefined && !newest.members.some((member) => member.name === name);
   });
   await control.remove(name);
-  console.log(`${name} is gone, ${done} moves; its directory may be deleted`);
+  console.log(`${name} was removed, ${done} moves; its directory may be deleted`);
 }
 
 async function main([verb, ...args]: string[]): Promise<void> {

@@ -11,17 +11,17 @@ import { SeededRandom } from "../test/sim/random.ts";
 
 const HELP = `Usage: deno task fuzz [options]
 
-Feeds changed inputs to every decoder, to the HTTP API, and to a real node's two ports.
+Feeds mutated inputs to every decoder, to the HTTP API, and to a real node's two ports.
 
-  --minutes M       how long                                 [1]
-  --seed N          of all inputs                            [random]
-  --surface A,B     these only
-  --replay FILE     one input, to the surface in its name: SURFACE-….bin
-  --out DIR         where findings are left                  [out/fuzz]
-  --list            the surfaces' names
+  --minutes M       duration                                 [1]
+  --seed N          seed for all inputs                      [random]
+  --surface A,B     fuzz only these surfaces
+  --replay FILE     run one saved input; the file name, SURFACE-….bin, selects the surface
+  --out DIR         directory for failing inputs             [out/fuzz]
+  --list            print the names of the surfaces
   --help
 
-Exit codes: 0 nothing found, 1 something was, 64 usage.`;
+Exit codes: 0 no findings, 1 findings, 64 usage.`;
 
 const EXIT_USAGE = 64;
 /** Time slice for each surface. */
@@ -71,7 +71,7 @@ async function fuzz(
   }
   for (const [name, { cases, ms }] of progress) {
     console.log(
-      `${name.padEnd(16)} ${String(cases).padStart(9)} cases, ${rate(cases, ms)} a second`,
+      `${name.padEnd(16)} ${String(cases).padStart(9)} cases, ${rate(cases, ms)} per second`,
     );
   }
   console.log(`seed ${seed}: ${found === 0 ? "nothing found" : `${found} findings, in ${out}`}`);
@@ -93,19 +93,21 @@ async function tell(surface: Surface, finding: Finding, out: string, id: string)
   Deno.writeFileSync(path, input);
   console.log(`FOUND ${surface.name}: ${firstLine(error)}; ${input.length} bytes`);
   if (error instanceof Error) console.log(error.stack?.split("\n").slice(1, 6).join("\n"));
-  console.log(`  again: deno task fuzz --replay ${path}`);
+  console.log(`  to reproduce: deno task fuzz --replay ${path}`);
 }
 
 async function replay(surfaces: readonly Surface[], path: string): Promise<number> {
   const name = path.split("/").at(-1)!.split("-")[0];
   const surface = surfaces.find((one) => one.name === name);
   if (surface === undefined) {
-    console.error(`no surface is called ${name}: the file's name begins with one (--list)`);
+    console.error(
+      `unknown surface ${name}: the file name must start with a surface name (see --list)`,
+    );
     return EXIT_USAGE;
   }
   const finding = await judge(surface, Deno.readFileSync(path));
   if (finding === undefined) {
-    console.log(`${name}: nothing wrong with it`);
+    console.log(`${name}: the input passes`);
     return 0;
   }
   console.error(finding.error);
@@ -141,7 +143,9 @@ async function main(args: string[]): Promise<number> {
     ? Math.floor(Math.random() * 2 ** 31)
     : Number(values.seed);
   if (!(minutes > 0 && minutes <= 24 * 60) || !Number.isSafeInteger(seed)) {
-    console.error("--minutes takes 0 to 1440, --seed a whole number (--help)");
+    console.error(
+      "--minutes must be above 0 and at most 1440, and --seed must be an integer (see --help)",
+    );
     return EXIT_USAGE;
   }
   const recording = await record();
@@ -153,7 +157,7 @@ async function main(args: string[]): Promise<number> {
   const wanted = values.surface?.split(",");
   const unknown = wanted?.find((name) => !all.some((surface) => surface.name === name));
   if (unknown !== undefined) {
-    console.error(`no surface is called ${unknown}: --list (--help)`);
+    console.error(`unknown surface ${unknown} (see --list)`);
     return EXIT_USAGE;
   }
   const surfaces = all.filter(({ name }) => wanted === undefined || wanted.includes(name));

@@ -4,7 +4,7 @@
 import { type Disk, DiskError, type DiskFile } from "../src/platform/ports.ts";
 
 function refuse(): never {
-  throw new DiskError("other", "Cannot change a directory that is only inspected");
+  throw new DiskError("other", "Cannot modify a directory that was opened read-only");
 }
 
 function openReadOnly(path: string): DiskFile {

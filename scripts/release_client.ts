@@ -9,14 +9,14 @@ import { run } from "./support/run.ts";
 const BRANCH = "client";
 const HELP = `Usage: deno task release:client
 
-Builds the SDK's package, commits it to the branch "${BRANCH}", which holds nothing else, tags that
-${BRANCH}-${PONTOON_VERSION}, and writes out/pontoon-client.tgz. Push branch and tag, and programs install it:
+Builds the SDK package, commits it to the dedicated branch "${BRANCH}", tags the commit
+${BRANCH}-${PONTOON_VERSION}, and writes out/pontoon-client.tgz. After you push the branch and tag, install it with:
 
   npm install git+https://HOST/REPOSITORY.git#${BRANCH}
   npm install ./pontoon-client.tgz
 
-From hosts other than GitHub, GitLab and Bitbucket, npm takes the repository's whole history several times.
-out/pontoon-client.git has this branch alone: pushed to a repository of its own, it installs in seconds anywhere.
+On hosts other than GitHub, GitLab and Bitbucket, npm clones the repository's entire history several times.
+out/pontoon-client.git contains only this branch. Push it to a separate repository for fast installs.
 
 Exit codes: 0 done, 1 failed, 64 usage.`;
 const EXIT_USAGE = 64;

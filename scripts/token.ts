@@ -9,15 +9,15 @@ import { TokenTable } from "../src/http/access/mod.ts";
 
 const USAGE = `Usage: deno task token NAME [options]
 
-  --roles LIST      some of read, write, admin           [read,write]
-  --prefix TEXT     only keys that begin so; may be repeated
-  --owner NAME      share idempotency keys and sessions with this token, to replace it gradually
-  --rate N          requests a second, on average
-  --concurrency N   requests at once
-  --file FILE       adds the entry to this token file (created if absent); without it the entry is shown
+  --roles LIST      any of read, write, admin            [read,write]
+  --prefix TEXT     allow only keys with this prefix; may be repeated
+  --owner NAME      share idempotency keys and sessions with that token, for gradual rotation
+  --rate N          limit on the average number of requests per second
+  --concurrency N   limit on concurrent requests
+  --file FILE       add the entry to this token file (created if absent); otherwise print the entry
 
-The token itself is printed once and kept nowhere. A node that was started with --token-file FILE reads
-the file again within a second of a change.`;
+The token itself is printed once and is not stored. A node started with --token-file FILE reloads
+the file within a second of a change.`;
 
 const EXIT_USAGE = 64;
 
@@ -70,7 +70,7 @@ function readOptions(args: string[]): Options | undefined {
   });
   if (values.help) return undefined;
   const [name, ...rest] = positionals;
-  if (name === undefined || rest.length > 0) throw new UsageError("give one name");
+  if (name === undefined || rest.length > 0) throw new UsageError("specify exactly one token name");
   const { owner, rate, concurrency, file } = values;
   return {
     name,

@@ -66,7 +66,7 @@ export function* inspectLog(disk: Disk): Generator<string> {
     onBatch: (segment, reader, batch) => tally.addBatch(segment, reader, batch),
   });
   try {
-    yield `node ${scan.nodeId ?? "not yet drawn"}`;
+    yield `node ${scan.nodeId ?? "ID not yet assigned"}`;
     yield markLine(scan);
     yield "";
     for (const { sequence, path, reader } of scan.segments) {
@@ -128,20 +128,20 @@ function* decisionLines(scan: Scan): Generator<string> {
     yield `DAMAGED between segment ${from.segment} byte ${from.offset} and segment ${to.segment} ` +
       `byte ${to.offset}: ${reason}`;
     yield groups === null
-      ? "  the list of groups is lost with it: all groups are damaged"
+      ? "  the batch's list of groups is lost too, so all groups are damaged"
       : `  the lost batch names groups ${groups.join(", ")}: these are damaged`;
   }
   const bytes = pending.reduce((sum, { batch }) => sum + batch.end - batch.start, 0);
   if (pending.length > 0) {
-    yield `the last ${pending.length} batches (${bytes} bytes) hold, but nothing proves them durable: ` +
-      "a start copies them into a new segment";
+    yield `the last ${pending.length} batches (${bytes} bytes) are valid but not proven durable: ` +
+      "recovery copies them into a new segment";
   }
   if (firstBad === undefined || firstBad.blank) {
     yield `the log ends cleanly at segment ${tail.at.segment} byte ${tail.at.offset}`;
   } else {
     yield `first bad frame: segment ${tail.at.segment} byte ${firstBad.badOffset}, ${firstBad.reason}`;
-    yield `  after the last proof (segment ${durable.segment} byte ${durable.offset}): a torn tail, ` +
-      `cut back to byte ${tail.at.offset}`;
+    yield `  beyond the durable position (segment ${durable.segment} byte ${durable.offset}), so it is a torn tail, ` +
+      `truncated at byte ${tail.at.offset}`;
   }
   if (damages.length > 0) {
     yield "decision: start, but damaged replicas never again vote or acknowledge";
@@ -181,7 +181,9 @@ if (import.meta.main) {
   try {
     if (!Deno.statSync(folder).isDirectory) throw new DiskError("not-found", "not a directory");
     const disk = readOnlyDisk(folder);
-    if (disk.list(WAL_FOLDER).length === 0) throw new DiskError("not-found", "no log in it");
+    if (disk.list(WAL_FOLDER).length === 0) {
+      throw new DiskError("not-found", "it contains no write-ahead log");
+    }
     for (const line of inspectLog(disk)) console.log(line);
     for await (const line of inspectSnapshots(disk)) console.log(line);
   } catch (error) {

@@ -174,7 +174,7 @@ async function measureBackup({ file, keys, baseMs, perSecond, rounds }: BackupRu
   printTable(backups);
   const verified = await kv("verify", file, "--at", "copy");
   if (JSON.stringify(verified.document.content) !== JSON.stringify(content)) {
-    throw new Error("the file does not hold what the nodes say");
+    throw new Error("the backup file's contents differ from what the nodes reported");
   }
   console.log(`verified in ${(verified.durationMs / 1000).toFixed(1)} s`);
   return { keys, rows, ratios, backups };
@@ -198,7 +198,7 @@ async function measureRestore(file: string): Promise<void> {
   );
   const { checked, content: { lasting, expiring } } = document;
   const keys = lasting.count + expiring.count;
-  if (!checked) throw new Error("the restored cluster was not compared");
+  if (!checked) throw new Error("the restored cluster was not verified");
   printTable([{
     restored: "into 1 node, 8 partitions",
     keys,

@@ -22,19 +22,19 @@ import { printTable, writeJson } from "./support/report.ts";
 
 const HELP = `Usage: deno task bench:client [PART…] [options]
 
-  overhead   puts and gets at 64 in flight: SDK against a bare fetch loop
-  steady     puts at full rate: memory, refusals (10 minutes: --seconds 600)
-  txn        atomic changes of 4 keys against puts
-  scan       keys of 128 bytes a second
-  watch      a watcher under a full-rate load, and its lag at 30% of that
-  redis      gets and sets beside ioredis, from Node and Deno
-All parts without one.
+  overhead   puts and gets with 64 in flight: the SDK compared with a bare fetch loop
+  steady     puts at full rate: memory use and errors (for 10 minutes: --seconds 600)
+  txn        transactions of 4 keys compared with puts
+  scan       keys per second, with 128-byte values
+  watch      a watcher under full load, and its lag at 30% of that load
+  redis      gets and sets compared with ioredis, from Node and Deno
+By default, all parts run.
 
-  --seconds N   of one measurement [4]
-  --rounds N    of what is compared [5]
-  --keys N      of the scan [200000]
-  --against DIR ioredis talks to a cluster of this checkout
-  --in-flight N,…  beside ioredis [1,16,64,256]`;
+  --seconds N      duration of one measurement [4]
+  --rounds N       rounds per comparison [5]
+  --keys N         number of keys to scan [200000]
+  --against DIR    checkout whose cluster ioredis uses
+  --in-flight N,…  concurrency levels for the redis part [1,16,64,256]`;
 
 const IN_FLIGHT = 64;
 const KEYS = 1000;
@@ -136,14 +136,14 @@ async function overhead(kv: Kv, cluster: TestCluster): Promise<void> {
         "overhead",
         `${name}, ${way}`,
         perSecond(median(all(loops, "perSecond"))),
-        `${median(all(loops, "cpuMicros")).toFixed(0)} us of CPU each`,
+        `${median(all(loops, "cpuMicros")).toFixed(0)} us CPU per call`,
       );
     }
     row(
       "overhead",
       `${name}, SDK over bare`,
       `${(costs * 100).toFixed(1)}% time`,
-      `${(cpu * 100).toFixed(1)}% CPU; bar 15%`,
+      `${(cpu * 100).toFixed(1)}% CPU; target 15%`,
     );
   }
 }
@@ -184,7 +184,7 @@ async function steady(cluster: TestCluster): Promise<void> {
     "steady",
     `puts for ${Math.round(elapsedMs / 1000)} s`,
     perSecond(count / elapsedMs * 1000),
-    `refused or lost: ${said || "none"}`,
+    `rejected or lost: ${said || "none"}`,
   );
   const curve = (who: "client" | "nodes") => {
     const figures = samples.map((one) => one[who]);
@@ -225,7 +225,7 @@ async function txn(kv: Kv): Promise<void> {
     "txn",
     "transactions of 4 keys",
     perSecond(median(commits)),
-    `${ratio(commits, puts).toFixed(2)} of the put rate; bar 0.70`,
+    `${ratio(commits, puts).toFixed(2)} of the put rate; target 0.70`,
   );
 }
 
@@ -246,7 +246,7 @@ async function scan(kv: Kv, cluster: TestCluster): Promise<void> {
       bytes += value.length;
     }
     if (count !== scanKeys || bytes !== scanKeys * VALUE.length) {
-      throw new Error(`the scan gave ${count} keys of ${scanKeys}`);
+      throw new Error(`the scan returned ${count} of ${scanKeys} keys`);
     }
     rates.push(count / (performance.now() - startedMs) * 1000);
   }
@@ -254,7 +254,7 @@ async function scan(kv: Kv, cluster: TestCluster): Promise<void> {
     "scan",
     `${scanKeys.toLocaleString("en")} keys of 128 bytes`,
     perSecond(median(rates)),
-    `best ${perSecond(Math.max(...rates))}; bar 200,000/s`,
+    `best ${perSecond(Math.max(...rates))}; target 200,000/s`,
   );
 }
 
@@ -272,7 +272,7 @@ function follow(kv: Kv, prefix: string) {
     for await (const event of watch) {
       if (event.type !== "put") continue;
       const number = Number.parseInt(event.value);
-      if (arrivedMs[number] !== undefined) throw new Error(`put ${number} came twice`);
+      if (arrivedMs[number] !== undefined) throw new Error(`put ${number} was delivered twice`);
       arrivedMs[number] = performance.now();
       if (waiting !== undefined && ++seen >= waiting.count) waiting.resolve();
       else if (waiting === undefined) seen++;
@@ -305,7 +305,7 @@ async function watch(kv: Kv): Promise<void> {
     "watch",
     "puts at full rate, all seen once",
     perSecond(load.perSecond),
-    `the last ${behindMs.toFixed(0)} ms after the load`,
+    `last event ${behindMs.toFixed(0)} ms after the load ended`,
   );
   const paced = follow(kv, "paced/");
   await paced.watch.ready;
@@ -332,9 +332,9 @@ async function watch(kv: Kv): Promise<void> {
     "watch",
     `lag at ${perSecond(rate)}, open loop`,
     `p99 ${at(lags, 0.99)}`,
-    `behind the put's answer, max ${at(lags, 1)}; behind its sending p50 ${at(ages, 0.5)}, p99 ${
+    `after the put's response, max ${at(lags, 1)}; after its request p50 ${at(ages, 0.5)}, p99 ${
       at(ages, 0.99)
-    }; bar 50 ms`,
+    }; target 50 ms`,
   );
 }
 
@@ -355,7 +355,7 @@ async function onOneCluster(names: readonly string[]): Promise<void> {
   await using cluster = TestCluster.start({ nodes: 3, flags: ["--partitions", "1"] });
   await cluster.ready();
   if (await clusterView(cluster.nodes[0].http) === undefined) {
-    throw new Error("the cluster is gone");
+    throw new Error("the cluster is unreachable");
   }
   {
     await using kv = await connect(cluster.nodes.map(({ http }) => http));

@@ -55,8 +55,8 @@ async function measure(
     kind: compression,
     "puts/s": Math.round(puts.perSecond),
     "gets/s": Math.round(gets.perSecond),
-    "gets/s taking zstd": Math.round(zstdGets.perSecond),
-    [`growth by ${STATE_KEYS} keys, MB`]: Math.round(stateBytes / 1e6),
+    "gets/s accepting zstd": Math.round(zstdGets.perSecond),
+    [`memory for ${STATE_KEYS} keys, MB`]: Math.round(stateBytes / 1e6),
   };
 }
 

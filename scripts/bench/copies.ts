@@ -30,8 +30,8 @@ async function share(): Promise<string> {
 
 // Wait for the idle groups to quiesce.
 await sleep(5000);
-console.log(`without copies each node uses ${await share()} of a core`);
+console.log(`CPU per node without caches: ${await share()}`);
 const clients = await Promise.all(Array.from({ length: copies }, () => connect(urls)));
 await Promise.all(clients.map((kv) => kv.copy({ prefix: "config/" })));
-console.log(`with ${copies} copies, each asking once a second: ${await share()}`);
+console.log(`CPU per node with ${copies} caches, each polling once per second: ${await share()}`);
 await Promise.all(clients.map((kv) => kv.close()));

@@ -66,7 +66,7 @@ function http(
     run: async ({ http: host }, connections, seconds) => {
       const result = await wrk({ ...what, host, connections, seconds, seed: connections });
       if (result.failed === 0) return result;
-      throw new Error(`${result.failed} requests of ${result.requests} failed`);
+      throw new Error(`${result.failed} of ${result.requests} requests failed`);
     },
   };
 }

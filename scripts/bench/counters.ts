@@ -55,8 +55,10 @@ const times = await inTurns(60, {
 const rateRatio = ratio(perSecond(rates.increments), perSecond(rates.puts));
 const [single, transaction] = [times.singles, times.transactions].map(median);
 const timeRatio = transaction / single;
-console.log(`increments reach ${rateRatio.toFixed(2)} of the rate of puts; at least ${RATE_MIN}`);
-console.log(`${total} increments were answered, the counter says ${value}`);
+console.log(
+  `increments reach ${rateRatio.toFixed(2)} of the put rate; target at least ${RATE_MIN}`,
+);
+console.log(`${total} increments were acknowledged, and the counter is ${value}`);
 console.log(
   `a transaction of ${OPERATIONS} operations takes ${
     timeRatio.toFixed(1)

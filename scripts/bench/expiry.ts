@@ -76,7 +76,9 @@ for (;;) {
   await reader.cancel();
   if (next === undefined) break;
   reapedMs = performance.now();
-  if (!progress.startsWith("event: progress")) throw new Error("a watch begins with progress");
+  if (!progress.startsWith("event: progress")) {
+    throw new Error("expected the watch to start with a progress event");
+  }
 }
 stopping = true;
 await others;
@@ -84,7 +86,7 @@ function words(latencies: number[]): string {
   const at = (share: number) => quantile(latencies, share).toFixed(1);
   return `median ${at(0.5)}, p99 ${at(0.99)}, longest ${at(1)} ms`;
 }
-console.log(`counted ${counted} before they are due, ${visible} from 200 ms after the last is`);
-console.log(`the last was reaped ${(reapedMs - goneMs).toFixed(0)} ms after that, or sooner`);
-console.log(`put and get of another key before:    ${words(before)}`);
-console.log(`put and get of another key meanwhile: ${words(meanwhile)}`);
+console.log(`counted ${counted} keys before the deadline, and ${visible} at 200 ms after it`);
+console.log(`reaping finished at most ${(reapedMs - goneMs).toFixed(0)} ms after that`);
+console.log(`put and get of another key before expiry: ${words(before)}`);
+console.log(`put and get of another key during expiry: ${words(meanwhile)}`);

@@ -82,7 +82,7 @@ for await (const text of finishing.stdout.pipeThrough(new TextDecoderStream())) 
   if (said.includes("\n")) current = target;
 }
 if (current === undefined) throw new Error(await new Response(finishing.stderr).text());
-await until("the new cluster takes writes", 10_000, () => resumedAt !== undefined);
+await until("the new cluster accepts writes", 10_000, () => resumedAt !== undefined);
 const pauseMs = resumedAt! - pausedAt;
 await sleep(1000);
 isOver = true;

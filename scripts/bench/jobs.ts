@@ -93,7 +93,7 @@ await using redis = new RedisServer("always");
 await cluster.ready(60_000);
 const leader = await cluster.leaderOf("any");
 const other = cluster.nodes.find((node) => node !== leader)!;
-await until("Redis answers", 20_000, () => answers(redis.port));
+await until("Redis responds", 20_000, () => answers(redis.port));
 const times = await inTurns(rounds, {
   "Redis, always": () => carryOut(redis.port, jobs),
   "the leader": () => carryOut(leader.redis.plain, jobs),

@@ -32,7 +32,9 @@ const rates = await inTurns(rounds, {
   handovers: async () => {
     const { perSecond } = await closedLoop(clients, seconds, async () => {
       await using lease = await kv.lock("handed over");
-      if (lease.token <= last) throw new Error(`token ${lease.token} came after ${last}`);
+      if (lease.token <= last) {
+        throw new Error(`fencing token ${lease.token} does not exceed ${last}`);
+      }
       last = lease.token;
     });
     return perSecond;
@@ -42,10 +44,12 @@ const rates = await inTurns(rounds, {
 });
 const handoverRate = median(rates.handovers);
 console.log(
-  `${handoverRate.toFixed(0)} handovers of one lock a second by ${clients} clients; at least ` +
+  `${
+    handoverRate.toFixed(0)
+  } lock handovers per second among ${clients} clients; target at least ` +
     `${HANDOVERS_PER_SECOND_MIN}; ${
       ratio(rates.handovers, rates.puts).toFixed(2)
-    } of the puts that follow each other`,
+    } of the sequential put rate`,
 );
 
 const counter = kv.counter("counted");
@@ -68,6 +72,6 @@ isOver = true;
 await Promise.all(counting);
 const value = await counter.value();
 console.log(
-  `${answered} increments were answered through ${kills} kills, the counter says ${value}`,
+  `${answered} increments were acknowledged across ${kills} kills, and the counter is ${value}`,
 );
 if (handoverRate < HANDOVERS_PER_SECOND_MIN || value !== BigInt(answered)) Deno.exitCode = 1;

@@ -131,5 +131,5 @@ const rows = Object.entries(rates).map(([name, values]) => {
   };
 });
 printTable(rows);
-console.log(`${Math.round(receivedBytes / 1024)} KiB of spans and metrics came to the collector`);
+console.log(`the collector received ${Math.round(receivedBytes / 1024)} KiB of spans and metrics`);
 writeJson("overhead", rows);

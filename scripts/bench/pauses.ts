@@ -114,7 +114,7 @@ const clones = new Steps();
 let frozen: StoreState = empty;
 clones.measure(() => frozen = { ...empty, records: records.clone() });
 const chunks = imageChunks(frozen);
-run("replace beside a snapshot", KEYS / 20, replace, () => {
+run("replace during a snapshot", KEYS / 20, replace, () => {
   const startedMs = threadMs();
   while (threadMs() - startedMs < SNAPSHOT_SLICE_MS && !chunks.next().done);
 });
@@ -125,7 +125,7 @@ for (let i = 0; i < 10; i++) {
   clones.measure(() => clone!.release());
 }
 rows.push(clones.row("freeze or release"));
-run("replace after it", KEYS / 20, replace);
+run("replace after the snapshot", KEYS / 20, replace);
 
 printTable(rows);
 writeJson("pauses", rows);

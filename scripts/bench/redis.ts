@@ -87,15 +87,15 @@ async function main(): Promise<void> {
     redisTarget("Redis, everysec", new Map([["redis", everysec.pid]]), everysec.port),
     ...(partitions === 1
       ? [
-        redisTarget("Pontoon, by the leader", pids, (await cluster.leaderOf("any")).redis.plain),
+        redisTarget("Pontoon, via the leader", pids, (await cluster.leaderOf("any")).redis.plain),
       ]
       : [
-        redisTarget("Pontoon, by one node", pids, door.plain),
-        redisTarget("Pontoon, by a cluster's client", pids, door.cluster, true),
+        redisTarget("Pontoon, via one node", pids, door.plain),
+        redisTarget("Pontoon, cluster mode", pids, door.cluster, true),
       ]),
   ];
   for (const port of [always.port, everysec.port, door.plain]) {
-    await until(`port ${port} answers`, 20_000, () => answers(port));
+    await until(`port ${port} responds`, 20_000, () => answers(port));
   }
   await using etcd = hasPrograms("etcd", "h2load") ? await EtcdCluster.start(3) : undefined;
   const folder = Deno.makeTempDirSync({ prefix: "pontoon-bench-" });

@@ -16,15 +16,15 @@ import { keysByLeader, startEven, throughput, VALUE, viewOf } from "./support/sc
 
 const HELP = `Usage: deno task bench:scale [PART…] [options]
 
-  throughput   puts and gets, to each key's leader and to any node
-  idle         CPU and memory of 256 sleeping groups a node
-  growth       a fourth node under a load of 30% of the peak; beside it, as a control, one that is no member
-All parts without one.
+  throughput   puts and gets, sent to each key's leader and to any node
+  idle         CPU and memory of 256 quiesced groups per node
+  growth       adding a fourth node at 30% of peak load; the control starts an unrelated node
+By default, all parts run.
 
-  --partitions LIST   of the throughput [1,3,4,16,64,256]
-  --connections LIST  of the throughput, over all nodes [66,258]
-  --rounds N          of the throughput, in turns, and of the growth [3]
-  --seconds N         of one measurement [4]`;
+  --partitions LIST   partition counts for throughput [1,3,4,16,64,256]
+  --connections LIST  total connections for throughput [66,258]
+  --rounds N          rounds of throughput and growth [3]
+  --seconds N         duration of one measurement [4]`;
 const flags = partsAndFlags(HELP, ["throughput", "idle", "growth"], {
   partitions: [1, 3, 4, 16, 64, 256],
   connections: [66, 258],
@@ -114,7 +114,7 @@ async function measureIdle(): Promise<Record<string, unknown>[]> {
     const views = await Promise.all(cluster.nodes.map(viewOf));
     return views.every(({ partitions }) => partitions.every((one) => one.asleep));
   };
-  await until("every group sleeps", 60_000, asleep);
+  await until("every group has quiesced", 60_000, asleep);
   const pids = cluster.nodes.map((node) => node.process!.pid);
   const before = pids.map(cpuMs);
   await sleep(IDLE_SECONDS * 1000);

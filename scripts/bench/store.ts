@@ -151,7 +151,7 @@ function main(): void {
     longestMs = Math.max(longestMs, nowMs - beforeMs);
     beforeMs = nowMs;
   }
-  report("encode an image", performance.now() - encodeMs, "ms");
+  report("encode a snapshot", performance.now() - encodeMs, "ms");
   report("longest chunk", longestMs, "ms");
   report("image", chunks.reduce((sum, chunk) => sum + chunk.length, 0) / 1e6, "MB");
   const hashMs = performance.now();
@@ -182,7 +182,7 @@ function loadedElsewhere(chunks: readonly Uint8Array[], hash: string): Row[] {
       args: ["run", NODE_V8_FLAGS, "--allow-read", import.meta.filename!, "--load", path, hash],
       stderr: "inherit",
     }).outputSync();
-    if (!success) throw new Error("the image could not be loaded");
+    if (!success) throw new Error("Cannot load the snapshot in the child process");
     return JSON.parse(new TextDecoder().decode(stdout));
   } finally {
     Deno.removeSync(path);
@@ -212,7 +212,7 @@ function load(path: string, hash: string): void {
   }
   const startMs = performance.now();
   loader.finish();
-  report("load an image", elapsedMs + performance.now() - startMs, "ms");
+  report("load a snapshot", elapsedMs + performance.now() - startMs, "ms");
   report("resident when loaded, before a collection", Deno.memoryUsage().rss / 1e6, "MB");
   report("resident when loaded", residentMb(), "MB");
   if (stateHash(store.freeze()) !== hash) throw new Error("the loaded state differs");

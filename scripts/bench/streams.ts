@@ -136,14 +136,14 @@ async function main(): Promise<void> {
       await fill(leader.http, records, putOf);
       for (const query of ["", "keysOnly", "reverse"]) {
         const rate = await scanRate(leader.http, query, records);
-        rows.push({ what: `scan as lines ${query}`.trimEnd(), value: rate, unit: "records/s" });
+        rows.push({ what: `NDJSON scan ${query}`.trimEnd(), value: rate, unit: "records/s" });
       }
       const other = cluster.nodes.find((node) => node !== leader);
       if (other !== undefined) {
         const rate = await scanRate(other.http, "", records);
-        rows.push({ what: "scan as lines through another node", value: rate, unit: "records/s" });
+        rows.push({ what: "NDJSON scan via a follower", value: rate, unit: "records/s" });
         const stale = await scanRate(other.http, "consistency=stale", records);
-        rows.push({ what: "stale scan as lines", value: stale, unit: "records/s" });
+        rows.push({ what: "stale NDJSON scan", value: stale, unit: "records/s" });
       }
     }
   }

@@ -140,13 +140,13 @@ async function measureCommands(
 
 const HELP = `Usage: deno task bench:structures [PART…] [options]
 
-  zset, hash, list, set, stream   commands on structures of this type
-  carrying                        a start from a snapshot, and a move to another node
-All parts without one.
+  zset, hash, list, set, stream   commands on collections of that type
+  carrying                        restart from a snapshot, and replication to a new node
+By default, all parts run.
 
-  --members N   of a large structure [1000000]
-  --nodes N     that the commands are measured on [3]
-  --seconds N   of one measurement [1]`;
+  --members N   size of a large collection [1000000]
+  --nodes N     cluster size for the command benchmarks [3]
+  --seconds N   duration of one measurement [1]`;
 
 const { parts, members, nodes, seconds } = partsAndFlags(
   HELP,

@@ -36,8 +36,8 @@ function documents(keysOf: (number: number) => readonly string[]): string[] {
 }
 
 const BODIES = {
-  "in one partition": documents((i) => [`{t${i}}a`, `{t${i}}b`, `{t${i}}c`]),
-  "over three": documents((i) => [`a${i}`, `b${i}`, `c${i}`]),
+  "single-partition": documents((i) => [`{t${i}}a`, `{t${i}}b`, `{t${i}}c`]),
+  "cross-partition": documents((i) => [`a${i}`, `b${i}`, `c${i}`]),
 } as const;
 
 async function send(url: string, method: string, body: string): Promise<void> {
@@ -54,14 +54,15 @@ await cluster.ready(120_000);
 const [{ http: host }] = cluster.nodes;
 // The first transaction makes the node load its schemas, which can stall it long enough to lose
 // leadership.
-await send(`http://${host}/txn`, "POST", BODIES["over three"][0]);
+await send(`http://${host}/txn`, "POST", BODIES["cross-partition"][0]);
 await cluster.ready(120_000);
 
 let sent = 0;
 const latencies = () =>
   inTurns(LATENCIES, {
     puts: () => timeMs(() => send(`http://${host}/key/p${sent++}`, "PUT", VALUE)),
-    spans: () => timeMs(() => send(`http://${host}/txn`, "POST", BODIES["over three"][sent++])),
+    spans: () =>
+      timeMs(() => send(`http://${host}/txn`, "POST", BODIES["cross-partition"][sent++])),
   });
 // Warm up the JIT.
 for (let i = 0; i < 3; i++) await latencies();
@@ -77,10 +78,10 @@ const load = async (bodies: readonly string[], forSeconds: number) => {
 };
 for (const bodies of Object.values(BODIES)) await load(bodies, seconds);
 const rates = await inTurns(rounds, {
-  "in one partition": () => load(BODIES["in one partition"], seconds),
-  "over three": () => load(BODIES["over three"], seconds),
+  "single-partition": () => load(BODIES["single-partition"], seconds),
+  "cross-partition": () => load(BODIES["cross-partition"], seconds),
 });
-const rateRatio = ratio(rates["over three"], rates["in one partition"]);
+const rateRatio = ratio(rates["cross-partition"], rates["single-partition"]);
 const rows: Record<string, unknown>[] = Object.entries(rates).map(([kind, own]) => ({
   transactions: kind,
   "a second": Math.round(median(own)),
@@ -91,7 +92,7 @@ if (hasPrograms("etcd", "h2load")) {
   try {
     const load = { method: "Txn", connections: CONNECTIONS, seconds } as const;
     const { perSecond } = await loadEtcd(etcd, folder, load);
-    rows.push({ transactions: "of etcd", "a second": Math.round(perSecond) });
+    rows.push({ transactions: "etcd", "a second": Math.round(perSecond) });
   } finally {
     Deno.removeSync(folder, { recursive: true });
   }
@@ -99,8 +100,10 @@ if (hasPrograms("etcd", "h2load")) {
 printTable(rows);
 writeJson("transactions-across", { rows, latencyRatio, rateRatio });
 console.log(
-  `over three partitions one takes ${latencyRatio.toFixed(2)} times as long as a put; at most ` +
-    `${LATENCY_MAX}. The rate is ${rateRatio.toFixed(2)} of that in one; at least ${
+  `a cross-partition transaction takes ${
+    latencyRatio.toFixed(2)
+  } times as long as a put; target at most ` +
+    `${LATENCY_MAX}. Throughput is ${rateRatio.toFixed(2)} of single-partition; target at least ${
       RATE_MIN.toFixed(2)
     }`,
 );

@@ -95,7 +95,7 @@ export class ChainJudge {
       // The launcher itself may be reparented when its own shell exits, and it keeps running then.
       const moved = program !== "launcher" && info?.parentPid !== parentPid;
       if (info === undefined || !info.alive || moved) {
-        return "the command that started this is gone";
+        return "the launching command is gone";
       }
     }
     const paused = (one: ReadonlyMap<number, ProcessInfo>) =>
@@ -104,7 +104,7 @@ export class ChainJudge {
     const woken = this.#chain.some(({ pid, program }) =>
       program === "shell" && table.get(pid)?.sleeps !== last.get(pid)?.sleeps
     );
-    return woken ? "the command that started this was interrupted" : undefined;
+    return woken ? "the launching command was interrupted" : undefined;
   }
 }
 

@@ -126,7 +126,7 @@ export class Cluster {
     const nowMs = performance.now();
     const sinceMs = this.#silentSinceMs.get(node) ?? nowMs;
     this.#silentSinceMs.set(node, sinceMs);
-    if (nowMs - sinceMs >= this.#standstillMs) node.kill("it answered nobody any more");
-    return "no answer";
+    if (nowMs - sinceMs >= this.#standstillMs) node.kill("it stopped responding");
+    return "unresponsive";
   }
 }

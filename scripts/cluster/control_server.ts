@@ -40,7 +40,7 @@ function controlPath(dataDir: string): string {
 async function answer(control: ClusterControl, request: Request): Promise<Response> {
   const { pathname } = new URL(request.url);
   const [, collection, name] = pathname.split("/");
-  if (collection !== "nodes") return new Response("nothing here", { status: 404 });
+  if (collection !== "nodes") return new Response("not found", { status: 404 });
   switch (request.method) {
     case "GET":
       return Response.json(control.nodes());
@@ -48,7 +48,7 @@ async function answer(control: ClusterControl, request: Request): Promise<Respon
       return Response.json(control.add());
     case "DELETE": {
       const gone = await control.remove(decodeURIComponent(name ?? ""));
-      return gone ? Response.json({}) : new Response(`there is no ${name}`, { status: 404 });
+      return gone ? Response.json({}) : new Response(`unknown node ${name}`, { status: 404 });
     }
     default:
       return new Response("GET, POST or DELETE", { status: 405 });
@@ -60,7 +60,7 @@ export function serveControl(dataDir: string, control: ClusterControl): () => Pr
   const token = crypto.randomUUID();
   const server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen: () => {} }, (request) => {
     if (request.headers.get("authorization") !== `Bearer ${token}`) {
-      return new Response("not yours", { status: 403 });
+      return new Response("invalid control token", { status: 403 });
     }
     return answer(control, request).catch((cause) =>
       new Response(cause instanceof Error ? cause.message : String(cause), { status: 409 })
@@ -102,7 +102,7 @@ export class RemoteControl {
 
   #absent(): ClusterError {
     return new ClusterError(
-      `no cluster runs in ${this.#dataDir}: start one with deno task cluster, or name its --data`,
+      `no cluster is running in ${this.#dataDir}: start one with deno task cluster, or pass its --data`,
     );
   }
 

@@ -65,7 +65,7 @@ function readMarker(file: Deno.FsFile, path: string): Marker | undefined {
   }
   if (marker?.format === MARKER_FORMAT && marker.version !== MARKER_VERSION) {
     throw new ClusterError(
-      `Cannot use ${path}: its format is version ${marker.version}, this program knows ${MARKER_VERSION}`,
+      `Cannot use ${path}: its format is version ${marker.version}, but only version ${MARKER_VERSION} is supported`,
     );
   }
   const { format, nodes, port } = marker ?? {};
@@ -137,8 +137,8 @@ function assertSameCluster(
   const enough = !nodesGiven || marker.nodes <= nodes.length;
   if (enough && marker.port === port) return;
   throw new ClusterError(
-    `${dataDir} holds a cluster of ${marker.nodes} nodes on port ${marker.port}: start it with ` +
-      `--nodes ${marker.nodes} --port ${marker.port}, begin empty with --fresh, or choose another --data`,
+    `${dataDir} contains a cluster of ${marker.nodes} nodes on port ${marker.port}: start it with ` +
+      `--nodes ${marker.nodes} --port ${marker.port}, erase it with --fresh, or choose another --data`,
   );
 }
 
@@ -157,7 +157,7 @@ function assertNoNodeRuns(dataDir: string, names: readonly string[]): void {
     file.close();
     if (!free) {
       throw new ClusterError(
-        `data directory ${join(dataDir, name)} is locked: another node uses it`,
+        `data directory ${join(dataDir, name)} is locked by another node`,
       );
     }
   }
@@ -167,7 +167,7 @@ function openAndLock(dataDir: string): Deno.FsFile {
   const file = Deno.openSync(join(dataDir, MARKER_FILE), { create: true, read: true, write: true });
   if (file.tryLockSync(true)) return file;
   file.close();
-  throw new ClusterError(`data directory ${dataDir} is locked: another cluster uses it`);
+  throw new ClusterError(`data directory ${dataDir} is locked by another cluster`);
 }
 
 function claim(options: ClusterOptions): DataDirClaim {
@@ -175,8 +175,8 @@ function claim(options: ClusterOptions): DataDirClaim {
   const names = entryNames(dataDir);
   if (names !== undefined && names.length > 0 && !names.includes(MARKER_FILE)) {
     throw new ClusterError(
-      `Cannot ${fresh ? "delete" : "use"} ${dataDir}: it holds files but not ${MARKER_FILE}, ` +
-        "so it is no cluster's data directory",
+      `Cannot ${fresh ? "delete" : "use"} ${dataDir}: it contains files but no ${MARKER_FILE}, ` +
+        "so it is not a cluster's data directory",
     );
   }
   Deno.mkdirSync(dataDir, { recursive: true });

@@ -30,7 +30,7 @@ export function askLocal(
       response.setEncoding("utf8");
       response.on("data", (chunk: string) => {
         text += chunk;
-        if (text.length > ANSWER_SIZE_BYTES_MAX) request.destroy(new Error("answer too large"));
+        if (text.length > ANSWER_SIZE_BYTES_MAX) request.destroy(new Error("response too large"));
       });
       response.on("end", () => resolve({ status: response.statusCode ?? 0, body: text }));
       response.on("error", reject);

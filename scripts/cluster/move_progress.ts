@@ -37,7 +37,7 @@ export class MoveProgress {
     }
     const plan = views.find((view) => view.plan !== undefined)?.plan;
     const blocked = plan?.blocked[0];
-    const words = blocked && `partition ${blocked.partition} can't move yet: ${blocked.reason}`;
+    const words = blocked && `partition ${blocked.partition} cannot move yet: ${blocked.reason}`;
     if (words !== undefined && words !== this.#blocked) lines.push(words);
     this.#blocked = words ?? "";
     return lines;
@@ -50,9 +50,9 @@ export class MoveProgress {
   #lineOf(move: MoveView, views: readonly ClusterView[]): string {
     const names = (ids: readonly string[]) => ids.map((id) => this.#name(id)).join(", ");
     const what = move.removing.length === 0
-      ? `a replica for ${names(move.adding)}`
+      ? `adding a replica on ${names(move.adding)}`
       : move.adding.length === 0
-      ? `${names(move.removing)} gives its replica up`
+      ? `removing the replica on ${names(move.removing)}`
       : `${names(move.removing)} -> ${names(move.adding)}`;
     return `partition ${partitionName(move.partition)}: ${what}, ${stateOf(move, views)}`;
   }
@@ -62,7 +62,7 @@ function stateOf(
   { partition, beganEpoch, phase, cancelled }: MoveView,
   views: readonly ClusterView[],
 ) {
-  if (cancelled) return "being taken back";
+  if (cancelled) return "rolling back";
   if (phase === "promoted") return "changing voters";
   const told = views.flatMap(({ moves }) => moves)
     .find((one) => one.partition === partition && one.beganEpoch === beganEpoch && one.progress);

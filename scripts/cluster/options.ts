@@ -19,31 +19,31 @@ const REDIS_PORT_DISTANCE = 2000;
 const REDIS_CLUSTER_PORT_DISTANCE = 3000;
 
 export const HELP =
-  `deno task cluster: a durable Pontoon cluster on this machine, one process a node
+  `deno task cluster: run a durable local Pontoon cluster with one process per node
 
 Usage: deno task cluster [options]
 
-  --nodes N       nodes, named n1, n2, …; later starts may have more     [3]
-  --port PORT     HTTP port of n1; n2 has the next one, and so on        [7001]
-  --peer-port PORT           likewise for links between the nodes      [HTTP + ${PEER_PORT_DISTANCE}]
-  --redis-port PORT          for clients of Redis                      [HTTP + ${REDIS_PORT_DISTANCE}]
-  --redis-cluster-port PORT  for clients of Redis clusters             [HTTP + ${REDIS_CLUSTER_PORT_DISTANCE}]
-                  Below the HTTP ports where that would pass ${PORT_MAX}
-  --no-redis      no ports for clients of Redis
-  --data DIR      the cluster's directory; node n1 keeps its data in DIR/n1
+  --nodes N       number of nodes, named n1, n2, …; may grow on restart  [3]
+  --port PORT     HTTP port of n1; later nodes use the following ports   [7001]
+  --peer-port PORT           first port for traffic between nodes      [HTTP + ${PEER_PORT_DISTANCE}]
+  --redis-port PORT          first Redis port                          [HTTP + ${REDIS_PORT_DISTANCE}]
+  --redis-cluster-port PORT  first Redis cluster-mode port             [HTTP + ${REDIS_CLUSTER_PORT_DISTANCE}]
+                  The offset is subtracted if a port would exceed ${PORT_MAX}
+  --no-redis      disable the Redis ports
+  --data DIR      cluster directory; node n1 stores its data in DIR/n1
                   and its log in DIR/n1/node.log                         [.pontoon]
   --partitions N  data partitions of a new cluster, 1 to 1024            [8]
-  --no-restart    a node that died stays so; else it is started again
-  --fresh         begin empty: delete what an earlier cluster left in DIR. Refuses
-                  a directory that this command did not create
+  --no-restart    do not restart nodes that crash
+  --fresh         delete an earlier cluster's data in DIR. Fails if this command
+                  did not create the directory
   --help
   --cors-origin, --allow-host, --log-level, --slow-ms, --dead-after-ms,
   --request-timeout-ms, --value-size-max, --memory-max, --snapshot-log-bytes
-                  as \`deno task node\` takes them; for every node
+                  passed to every node; see \`deno task node --help\`
 
-Ctrl-C stops every node, a second Ctrl-C kills them. What was written is there at the
-next start. \`deno task cluster:add\` and \`deno task cluster:remove NAME\` change a cluster
-that runs.
+Ctrl-C stops the nodes gracefully, and a second Ctrl-C kills them. Data persists across
+restarts. Use \`deno task cluster:add\` and \`deno task cluster:remove NAME\` to resize a
+running cluster.
 `;
 
 /** A usage or environment error that is reported as a single line without a stack trace. */
@@ -99,7 +99,7 @@ function integer(text: string, flag: string, low: number, high: number): number 
   const value = /^\d+$/.test(text) ? Number(text) : NaN;
   if (value >= low && value <= high) return value;
   throw new ClusterError(
-    `${flag} takes a whole number from ${low} to ${high}: got ${text || "nothing"}`,
+    `${flag} takes an integer from ${low} to ${high}: got ${text || "nothing"}`,
   );
 }
 

@@ -28,7 +28,7 @@ function whyUnusable(address: string): string | undefined {
     return undefined;
   } catch (cause) {
     const taken = cause instanceof Deno.errors.AddrInUse;
-    return taken ? "is taken" : `can't be used: ${(cause as Error).message}`;
+    return taken ? "is in use" : `cannot be used: ${(cause as Error).message}`;
   }
 }
 
@@ -43,7 +43,7 @@ export function withFreeRedisPorts(
     const { redis, ...rest } = node;
     const taken = Object.values(redis ?? {}).find((address) => whyUnusable(address) !== undefined);
     if (taken === undefined) return node;
-    tell(`port ${portOf(taken)} ${whyUnusable(taken)}: ${node.name} takes no clients of Redis`);
+    tell(`port ${portOf(taken)} ${whyUnusable(taken)}: Redis is disabled on ${node.name}`);
     return rest;
   });
 }

@@ -2,7 +2,7 @@
 
 import type { PartitionStatus } from "./observe.ts";
 
-export type NodeState = "starting" | "ready" | "not ready" | "no answer" | "ended";
+export type NodeState = "starting" | "ready" | "not ready" | "unresponsive" | "ended";
 
 export interface NodeStatus {
   readonly name: string;

@@ -73,7 +73,7 @@ export function listenForStop(onStop: (cause: string) => void, onForce: () => vo
   const timer = setInterval(() => {
     if (Deno.ppid === parentPid) return;
     clearInterval(timer);
-    orphaned("the process that started this one is gone");
+    orphaned("the parent process is gone");
   }, PARENT_POLL_INTERVAL_MS);
   watchLauncher(parentPid, orphaned);
 }

@@ -1,7 +1,7 @@
-# One Pontoon node. Build from the repository's root:
+# Image for one Pontoon node. Build it from the repository root:
 #   docker build -f scripts/deploy/Dockerfile -t pontoon .
-# The build needs npm's registry; what comes out needs nothing but its data volume.
-# Give --memory-max in a container that may use less than the machine has: a node goes by the machine's memory.
+# The build needs access to the npm registry. The image needs only its data volume.
+# Pass --memory-max if the container has a memory limit, because the default is based on the host's memory.
 
 FROM denoland/deno:2.9.6 AS build
 WORKDIR /pontoon
@@ -14,7 +14,7 @@ RUN deno task build
 FROM denoland/deno:2.9.6
 RUN install -d -o 10001 -g 10001 -m 0700 /data
 COPY --from=build /pontoon/out/pontoon.js /pontoon/scripts/deploy/health.ts /opt/pontoon/
-# Deno's own cache: nothing in it outlives the container.
+# Deno's cache does not need to persist.
 ENV DENO_DIR=/tmp/deno DENO_NO_UPDATE_CHECK=1
 USER 10001:10001
 VOLUME ["/data"]

@@ -1,9 +1,9 @@
-# Three Pontoon nodes on one machine: http://localhost:7001 to 7003. From this folder:
+# Three-node Pontoon cluster on one machine, at http://localhost:7001 to 7003. In this folder, run:
 #   mkdir secrets && openssl rand -out secrets/peer 32
 #   deno task token me --roles read,write,admin --file "$PWD/secrets/tokens.json"
 #   sudo chown -R 10001 secrets && docker compose up --build --wait
-# The folder is mounted, not its files: a token file that is replaced is seen without a restart.
-# Each node takes 70 % of the machine's memory for its own: give all three --memory-max, a quarter of it at most.
+# The secrets are mounted as a folder, so the nodes see a replaced token file without a restart.
+# By default each node may use 70% of the host's memory. Set --memory-max on each to at most a quarter of it.
 
 name: pontoon
 
@@ -13,7 +13,7 @@ x-node: &node
     context: ../..
     dockerfile: scripts/deploy/Dockerfile
   restart: unless-stopped
-  # A node hands its leaderships over and finishes what is in flight.
+  # Allow time to transfer leadership and finish the requests in flight.
   stop_grace_period: 30s
   read_only: true
   cap_drop: [ALL]

@@ -3,13 +3,13 @@
 
 const HELP = `Usage: deno run [permissions] pontoon.js COMMAND [options]
 
-  node     one node of a cluster (the default where the first word is an option)
-  kv       the command line: keys, members, partitions
-  token    makes an access token
+  node     run a cluster node (the default if the first argument is an option)
+  kv       command-line client for keys, members and partitions
+  token    create a bearer token
 
-Each of them has --help.
+Each command supports --help.
 
-A node needs --allow-read, --allow-write, --allow-net and --allow-sys=statfs,systemMemoryInfo; kv needs
+node needs --allow-read, --allow-write, --allow-net and --allow-sys=statfs,systemMemoryInfo; kv needs
 --allow-net, --allow-read, --allow-write and --allow-env; token needs --allow-read and --allow-write.`;
 const EXIT_USAGE = 64;
 
@@ -29,7 +29,7 @@ async function run(args: string[]): Promise<void> {
     const { tokenCommand } = await import("../token.ts");
     Deno.exit(await tokenCommand(rest));
   }
-  console.error(command === undefined ? HELP : `pontoon: no command ${command}\n\n${HELP}`);
+  console.error(command === undefined ? HELP : `pontoon: unknown command ${command}\n\n${HELP}`);
   Deno.exit(EXIT_USAGE);
 }
 

@@ -21,7 +21,9 @@ export async function until<T>(
     const found = await probe();
     if (found !== undefined && found !== false) return found;
     const waitedMs = performance.now() - beganMs;
-    if (waitedMs > timeoutMs) throw new Error(`waited ${timeoutMs / 1000} s in vain until ${what}`);
+    if (waitedMs > timeoutMs) {
+      throw new Error(`timed out after ${timeoutMs / 1000} s waiting until ${what}`);
+    }
     await sleep(Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS_MIN, PAUSE_SHARE * waitedMs)));
   }
 }

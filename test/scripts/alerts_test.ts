@@ -136,13 +136,13 @@ function promtool(...args: string[]): string {
   return text;
 }
 
-Deno.test("every alert has a trouble in which it must fire", () => {
+Deno.test("every alert has a failure scenario", () => {
   const named = Deno.readTextFileSync(RULES).matchAll(/- alert: (\w+)/g);
   assertEquals(Array.from(named, ([, name]) => name), Object.keys(TROUBLES));
 });
 
 Deno.test({
-  name: "each alert fires in its trouble, and none in a calm cluster",
+  name: "each alert fires in its failure scenario, and none fires in a healthy cluster",
   ignore: lacks("promtool"),
   fn: () => {
     promtool("check", "rules", RULES);
@@ -163,7 +163,7 @@ const LOST: {
 } = JSON.parse(Deno.readTextFileSync(new URL("lost_nodes.json", import.meta.url)));
 
 Deno.test({
-  name: "alerts fire when one, two and all nodes have died, and go on",
+  name: "alerts fire when one, two and all nodes die, and keep firing",
   ignore: lacks("promtool"),
   fn: () => {
     const { intervalSeconds, lostAtSeconds: { one, two, all }, series } = LOST;

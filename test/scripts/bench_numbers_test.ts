@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { parseFlags, parseNumbers } from "../../scripts/bench/support/numbers.ts";
 
-Deno.test("parseNumbers() takes whole numbers in their places, and nothing else", () => {
+Deno.test("parseNumbers() accepts only positional lists of positive integers", () => {
   const defaults = ["5", "1,64"];
   assertEquals(parseNumbers([], defaults), [[5], [1, 64]]);
   assertEquals(parseNumbers(["2"], defaults), [[2], [1, 64]]);
@@ -13,7 +13,7 @@ Deno.test("parseNumbers() takes whole numbers in their places, and nothing else"
   }
 });
 
-Deno.test("parseFlags() takes numbers, lists, texts and switches, each with its default", () => {
+Deno.test("parseFlags() parses numbers, lists, strings and switches, with defaults", () => {
   const defaults = { rounds: 3, sizes: [1, 64], against: "", json: false } as const;
   const all = { rounds: 3, sizes: [1, 64], against: undefined, json: false };
   assertEquals(parseFlags([], defaults), { flags: all, words: [] });

@@ -40,7 +40,7 @@ Deno.test("parseOptions() derives addresses and directories", () => {
   assertEquals(parseOptions(["--help"]), undefined);
 });
 
-Deno.test("parseOptions() hands on what all nodes are to be started with", () => {
+Deno.test("parseOptions() passes node flags through to every node", () => {
   const { nodeOptions, restart } = parseOptions([
     ...[
       "--cors-origin",
@@ -57,20 +57,20 @@ Deno.test("parseOptions() hands on what all nodes are to be started with", () =>
   assertEquals(restart, false);
 });
 
-Deno.test("parseOptions() takes each kind of port, and refuses those that meet", () => {
+Deno.test("parseOptions() accepts each port flag and rejects overlapping ranges", () => {
   const [, second] = options("--peer-port", "9100", "--redis-port", "9200").nodes;
   assertEquals([second.http, second.peer], ["127.0.0.1:7002", "127.0.0.1:9101"]);
   assertEquals(second.redis, { plain: "127.0.0.1:9201", cluster: "127.0.0.1:10002" });
   assertThrows(() => options("--peer-port", "7003"), ClusterError, "too close");
 });
 
-Deno.test("parseOptions() puts peer ports below when there is no room above", () => {
+Deno.test("parseOptions() puts peer ports below the HTTP ports if they would exceed 65535", () => {
   const [first, second] = options("--port", "64535", "--nodes", "2").nodes;
   assertEquals([first.peer, second.peer], ["127.0.0.1:63535", "127.0.0.1:63536"]);
   assertEquals(options("--port", "64534", "--nodes", "2").nodes[1].peer, "127.0.0.1:65535");
 });
 
-Deno.test("parseOptions() refuses what it can't use", () => {
+Deno.test("parseOptions() rejects invalid arguments", () => {
   const wrong = [
     ["--nodes", "0"],
     ["--nodes", "17"],
@@ -89,7 +89,7 @@ Deno.test("parseOptions() refuses what it can't use", () => {
   }
 });
 
-Deno.test("nodeArguments() keeps a comma in a path from splitting a permission", () => {
+Deno.test("nodeArguments() escapes a comma in a permission path", () => {
   const cluster = options("--data", "/a,b", "--nodes", "1");
   const args = nodeArguments(cluster.nodes[0], cluster);
   assert(args.includes("--allow-write=/a,,b/n1"));
@@ -97,7 +97,7 @@ Deno.test("nodeArguments() keeps a comma in a path from splitting a permission",
   assert(!args.includes("-A"));
 });
 
-Deno.test("nodes of one machine share its memory, unless they are told how much each may take", () => {
+Deno.test("nodes divide the machine's memory unless --memory-max is given", () => {
   const memoryOf = (...args) => {
     const cluster = options(...args);
     const words = nodeArguments(cluster.nodes[0], cluster);
@@ -131,7 +131,7 @@ async function withTempDir(use: (dir: string) => void | Promise<void>): Promise<
   }
 }
 
-Deno.test("claimDataDir() marks an empty directory, and finds its data again", () =>
+Deno.test("claimDataDir() marks an empty directory and recognizes its data later", () =>
   withTempDir((dir) => {
     const data = join(dir, "deep", "data");
     const first = claimDataDir(options("--data", data));
@@ -155,7 +155,7 @@ Deno.test("claimDataDir() neither uses nor deletes a directory without the marke
     assertEquals(Deno.readTextFileSync(precious), "x");
   }));
 
-Deno.test("claimDataDir() does not trust another program's file of the marker's name", () =>
+Deno.test("claimDataDir() rejects a foreign or newer marker file", () =>
   withTempDir((dir) => {
     Deno.writeTextFileSync(join(dir, MARKER_FILE), "hello");
     Deno.writeTextFileSync(join(dir, "precious"), "x");
@@ -169,7 +169,7 @@ Deno.test("claimDataDir() does not trust another program's file of the marker's 
     assertEquals(Deno.readTextFileSync(join(dir, "precious")), "x");
   }));
 
-Deno.test("claimDataDir() with --fresh empties a marked directory, links not followed", () =>
+Deno.test("claimDataDir() with --fresh empties a marked directory without following symlinks", () =>
   withTempDir((dir) => {
     const data = join(dir, "data");
     claimDataDir(options("--data", data)).release();
@@ -183,7 +183,7 @@ Deno.test("claimDataDir() with --fresh empties a marked directory, links not fol
     assertEquals(Deno.readTextFileSync(join(dir, "outside")), "x");
   }));
 
-Deno.test("claimDataDir() refuses fewer nodes, or other ports, than the directory's, but for --fresh", () =>
+Deno.test("claimDataDir() rejects fewer nodes or a different port unless --fresh is given", () =>
   withTempDir((dir) => {
     claimDataDir(options("--data", dir, "--port", "7201")).release();
     claimDataDir(options("--data", dir, "--nodes", "3")).release(); // The directory has no data yet.
@@ -206,7 +206,7 @@ function node(name: string, changes: Partial<NodeStatus> = {}): NodeStatus {
   return { name, pid: 1, state: "ready", partitions: [view(0), view(1)], ...changes };
 }
 
-Deno.test("isReady() asks for every node and a leader everywhere", () => {
+Deno.test("isReady() requires every node to be ready and every partition to have a leader", () => {
   assert(isReady([node("n1"), node("n2")]));
   assert(!isReady([node("n1"), node("n2", { state: "not ready" })]));
   assert(!isReady([node("n1", { partitions: node("n1").partitions.slice(0, 1) })]));
@@ -226,7 +226,7 @@ Deno.test("statusLine() counts the leaders of many partitions", () => {
   );
 });
 
-Deno.test("statusLine() takes the newest leader anyone knows", () => {
+Deno.test("statusLine() uses the leader with the highest term", () => {
   const stale = node("n2", {
     partitions: [{ partition: 1, term: 1, leader: "n2" }],
   });
@@ -258,7 +258,7 @@ const MOVE = {
   cancelled: false,
 };
 
-Deno.test("MoveProgress says once how each move stands, and when it is done", () => {
+Deno.test("MoveProgress reports each state of a move once, and its completion", () => {
   const progress = new MoveProgress();
   const copying = { ...MOVE, progress: [{ nodeId: "d", lag: 12 }] };
   const leader = movingView({ name: "n2", moves: [copying] });
@@ -272,7 +272,7 @@ Deno.test("MoveProgress says once how each move stands, and when it is done", ()
   assertEquals(progress.done, 1);
 });
 
-Deno.test("isSettled() waits for the planner, and for what it has not begun", () => {
+Deno.test("isSettled() requires the planner's view and no waiting or running moves", () => {
   assert(!isSettled([]));
   assert(!isSettled([movingView({})]));
   assert(!isSettled([movingView({ plan: { waiting: 2, blocked: [] } })]));
@@ -280,7 +280,7 @@ Deno.test("isSettled() waits for the planner, and for what it has not begun", ()
   assert(isSettled([movingView({}), movingView({ plan: { waiting: 0, blocked: [] } })]));
 });
 
-Deno.test("StopRequests takes signals within 500 ms as one, and later ones as force", () => {
+Deno.test("StopRequests merges signals within 500 ms and treats later ones as force", () => {
   const requests = new StopRequests();
   assertEquals(requests.signal(1000), "stop");
   assertEquals(requests.signal(1499), "nothing");
@@ -294,7 +294,7 @@ Deno.test("StopRequests takes signals within 500 ms as one, and later ones as fo
   ]);
 });
 
-Deno.test("programOf() knows the chain of an npm launcher", () => {
+Deno.test("programOf() classifies the processes in an npm launcher chain", () => {
   assertEquals(programOf(["npm exec deno@2.9.6 task cluster"]), "launcher");
   assertEquals(programOf(["node", "/usr/bin/npx", "-y", "deno"]), "launcher");
   assertEquals(programOf(["/usr/bin/node", "/npm/bin/npx-cli.js"]), "launcher");
@@ -324,7 +324,7 @@ function reading(changes: Record<number, Partial<ProcessInfo> | undefined> = {})
   return table;
 }
 
-Deno.test("ChainJudge sees each way a launcher ends", () => {
+Deno.test("ChainJudge detects a launcher that exits or is interrupted", () => {
   const verdict = (changes: Parameters<typeof reading>[0]) => {
     const judge = new ChainJudge(CHAIN);
     assertEquals(judge.judge(reading(), true), undefined);
@@ -339,7 +339,7 @@ Deno.test("ChainJudge sees each way a launcher ends", () => {
   assertEquals(verdict({ [TASK]: { sleeps: 500 }, [NPX]: { sleeps: 500 } }), "");
 });
 
-Deno.test("ChainJudge takes no pause for an interrupt", () => {
+Deno.test("ChainJudge does not mistake a pause for an interrupt", () => {
   const judge = new ChainJudge(CHAIN);
   judge.judge(reading(), true);
   assertEquals(judge.judge(reading({ [SHELL]: { sleeps: 5 } }), false), undefined);
@@ -349,7 +349,7 @@ Deno.test("ChainJudge takes no pause for an interrupt", () => {
   assertEquals(judge.judge(reading({ [SHELL]: { sleeps: 7 } }), true), undefined);
 });
 
-Deno.test("parseStatusFiles() and parsePs() read what the system prints", () => {
+Deno.test("parseStatusFiles() and parsePs() parse /proc and ps output", () => {
   const status = (pid: number, state: string) =>
     `Name:\tsh\nUmask:\t0022\nState:\t${state}\nTgid:\t${pid}\nPid:\t${pid}\nPPid:\t7\n` +
     "TracerPid:\t0\nvoluntary_ctxt_switches:\t12\nnonvoluntary_ctxt_switches:\t3\n";

@@ -32,7 +32,7 @@ async function put(port: number, key: string, value: string): Promise<number> {
 }
 
 Deno.test({
-  name: "cluster serves when a node dies, says so, and keeps what was written",
+  name: "cluster reports a dead node, keeps serving, and retains data across restarts",
   ignore: !linux,
   fn: async () => {
     const port = freePortRange(3);
@@ -64,7 +64,7 @@ Deno.test({
       assertEquals(await answer.text(), "world");
       const [killed] = processesWith(`--data ${tool.dataDir}/n2 `);
       Deno.kill(killed.pid, "SIGKILL");
-      await again.prints("it is started again");
+      await again.prints("restarting it");
       await until("n2 serves again", RUN_TIMEOUT_MS, async () => {
         const ready = await fetch(`http://127.0.0.1:${port + 1}/health/ready`).catch(() =>
           undefined
@@ -79,7 +79,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "cluster refuses a taken port and a locked directory in one line each",
+  name: "cluster reports a port in use and a locked directory in one line each",
   ignore: !linux,
   fn: async () => {
     const port = freePortRange(1);
@@ -89,7 +89,7 @@ Deno.test({
       const other = ClusterTool.tempDir();
       assertMatch(
         await refusal(["--nodes", "1", "--port", `${port}`], other),
-        new RegExp(`^pontoon: port ${port} .* is taken`),
+        new RegExp(`^pontoon: port ${port} .* is in use`),
       );
       Deno.removeSync(other, { recursive: true });
       const elsewhere = ["--nodes", "1", "--port", `${freePortRange(1)}`];
@@ -119,13 +119,13 @@ async function member(dir: string, ...args: string[]): Promise<{ code: number; o
 }
 
 Deno.test({
-  name: "cluster:add and cluster:remove change a running cluster, show the moves, and last",
+  name: "cluster:add and cluster:remove print the moves, and the membership survives a restart",
   ignore: !linux,
   fn: async () => {
     const port = freePortRange(4);
     const dir = ClusterTool.tempDir();
     const args = ["--port", `${port}`];
-    assertMatch((await member(dir, "remove", "n1")).output, /^pontoon: no cluster runs in /);
+    assertMatch((await member(dir, "remove", "n1")).output, /^pontoon: no cluster is running in /);
     let tool = new ClusterTool("task", [...args, "--partitions", "4"], dir);
     try {
       await tool.prints("cluster ready");
@@ -137,12 +137,12 @@ Deno.test({
       assertMatch(added.output, /^n4 holds 3 of 12 replicas, 3 moves$/m);
       const removed = await member(dir, "remove", "n2");
       assertEquals(removed.code, 0, removed.output);
-      assertMatch(removed.output, /^n2 is gone, \d+ moves; /m);
+      assertMatch(removed.output, /^n2 was removed, \d+ moves; /m);
       assertEquals(processesWith(`--data ${tool.dataDir}/n2 `).length, 0);
       const unknown = await member(dir, "remove", "n2");
       assertEquals([unknown.code, unknown.output], [
         1,
-        "pontoon: there is no node n2; there are n1, n3, n4\n",
+        "pontoon: unknown node n2; the nodes are n1, n3, n4\n",
       ]);
       Deno.kill(tool.runner().pid, "SIGINT");
       assertEquals((await tool.ended()).code, 0);
@@ -159,7 +159,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "cluster --fresh begins empty",
+  name: "cluster --fresh discards existing data",
   ignore: !linux,
   fn: async () => {
     const port = freePortRange(1);
@@ -182,7 +182,7 @@ Deno.test({
   },
 });
 
-Deno.test("cluster names a mistake in its flags in one line", async () => {
+Deno.test("cluster reports an invalid flag in one line", async () => {
   const dir = ClusterTool.tempDir();
   assertMatch(await refusal(["--nodes", "0"], dir), /^pontoon: --nodes takes .* got 0$/);
   assertMatch(await refusal(["--bogus"], dir), /^pontoon: .*--bogus.*--help/);

@@ -18,7 +18,7 @@ function targetPid(tool: ClusterTool, target: typeof TARGETS[number]): number {
 for (const target of TARGETS) {
   for (const signal of SIGNALS) {
     Deno.test({
-      name: `cluster leaves nothing when ${target} gets ${signal}`,
+      name: `cluster leaves no process when ${target} receives ${signal}`,
       ignore: Deno.build.os !== "linux",
       fn: async () => {
         // One node is enough to detect a leak and starts fastest. Only the first case uses three.
@@ -31,7 +31,7 @@ for (const target of TARGETS) {
           await tool.prints("status: n1 ready");
           Deno.kill(targetPid(tool, target), signal);
           await until(
-            "nothing is left",
+            "all processes have exited",
             GONE_TIMEOUT_MS,
             () => processesWith(tool.dir).length === 0,
           );
@@ -48,7 +48,7 @@ for (const target of TARGETS) {
 }
 
 Deno.test({
-  name: "cluster leaves nothing when a terminal's Ctrl-C reaches the whole group",
+  name: "cluster leaves no process when Ctrl-C reaches the entire process group",
   ignore: Deno.build.os !== "linux",
   fn: async () => {
     const port = freePortRange(1);
@@ -58,7 +58,11 @@ Deno.test({
       // A negative ID signals the process group. npx leads its own group here, as it does under a
       // shell.
       new Deno.Command("kill", { args: ["-INT", "--", `-${tool.child.pid}`] }).outputSync();
-      await until("nothing is left", GONE_TIMEOUT_MS, () => processesWith(tool.dir).length === 0);
+      await until(
+        "all processes have exited",
+        GONE_TIMEOUT_MS,
+        () => processesWith(tool.dir).length === 0,
+      );
       const { output } = await tool.ended();
       // SIGINT arrives both directly and through the task. Counting it twice would kill the nodes.
       assertEquals(output.match(/^(stopping|stopped|killing)/gm), ["stopping", "stopped"]);
@@ -69,7 +73,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "a cluster under nohup outlives the terminal that is hung up",
+  name: "a cluster under nohup survives SIGHUP",
   ignore: Deno.build.os !== "linux",
   fn: async () => {
     const port = freePortRange(1);
@@ -82,7 +86,7 @@ Deno.test({
       .spawn();
     const output = () => Deno.readTextFileSync(log);
     try {
-      await until("it is ready", 60_000, () => output().includes("Ctrl-C stops"));
+      await until("the cluster is ready", 60_000, () => output().includes("Ctrl-C stops"));
       const runner = processesWith(dir).find(({ command }) => command.includes("cluster.ts "))!;
       for (const pid of [runner.parentPid, runner.pid]) Deno.kill(pid, "SIGHUP");
       const answer = await fetch(`http://127.0.0.1:${port}/health/live`);

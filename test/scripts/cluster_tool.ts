@@ -117,7 +117,7 @@ export class ClusterTool {
   async prints(text: string): Promise<void> {
     await until(`"${text}" in ${this.dir}`, START_TIMEOUT_MS, () => {
       if (this.#output.includes(text)) return true;
-      if (this.#exited) throw new Error(`ended without "${text}":\n${this.#output}`);
+      if (this.#exited) throw new Error(`exited without printing "${text}":\n${this.#output}`);
       return false;
     });
   }
@@ -141,7 +141,7 @@ export class ClusterTool {
   /** Kills any remaining processes and deletes the directory. */
   async dispose(): Promise<void> {
     // Keep polling, because a process that is starting or changing its title may appear late.
-    await until("everything is gone", END_TIMEOUT_MS, () => {
+    await until("all processes have exited", END_TIMEOUT_MS, () => {
       const left = processesWith(this.dir).map(({ pid }) => pid);
       if (!this.#exited) left.push(this.child.pid);
       for (const pid of left) killNow(pid);

@@ -38,7 +38,7 @@ async function run(cwd, command, ...args) {
   return out;
 }
 
-Deno.test("npm gives the command and the SDK, from a git URL by way of a tarball", async () => {
+Deno.test("the package packed from a git URL provides the pontoon command and the SDK", async () => {
   if (lacks("node")) return;
   const parent = Deno.makeTempDirSync({ prefix: "pontoon-npm-" });
   let cluster;
@@ -76,7 +76,11 @@ Deno.test("npm gives the command and the SDK, from a git URL by way of a tarball
     assertEquals(await run(folder, "node", "program.js", url), "hello\n");
     cluster.kill("SIGTERM");
     await cluster.status;
-    await until("nothing is left", 20_000, () => processesWith(`${parent}/data`).length === 0);
+    await until(
+      "all processes have exited",
+      20_000,
+      () => processesWith(`${parent}/data`).length === 0,
+    );
   } finally {
     for (const { pid } of processesWith(`${parent}/data`)) Deno.kill(pid, "SIGKILL");
     await cluster?.status;

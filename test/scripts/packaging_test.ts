@@ -60,7 +60,7 @@ function run(dir: string, args: readonly string[]): Deno.ChildProcess {
 
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
-Deno.test("the built file starts a node anywhere, as the image and the unit start it", async () => {
+Deno.test("the built file starts a node with the command lines of the image and the systemd unit", async () => {
   const dir = await shipped();
   try {
     for (const [name, command] of Object.entries({ imageCommand, unitCommand })) {
@@ -94,7 +94,7 @@ Deno.test("the built file starts a node anywhere, as the image and the unit star
   }
 });
 
-Deno.test("the built file holds the tools beside the node, and imports nothing but Deno", async () => {
+Deno.test("the built file includes the CLI and token tool and needs no other modules", async () => {
   const dir = await shipped();
   try {
     const call = async (...args: string[]) => {
@@ -125,7 +125,7 @@ Deno.test("the built file holds the tools beside the node, and imports nothing b
   }
 });
 
-Deno.test("the image runs what it needs and no more", () => {
+Deno.test("the image runs as a non-root user and copies only the files that it needs", () => {
   const stages = instructions("FROM");
   assertEquals(stages, ["denoland/deno:2.9.6 AS build", "denoland/deno:2.9.6"]);
   const last = dockerfile.slice(dockerfile.lastIndexOf(`FROM ${stages[1]}`));
@@ -142,12 +142,15 @@ Deno.test("the image runs what it needs and no more", () => {
     for (const path of source.split(" ").slice(0, -1)) {
       assert(Deno.statSync(new URL(path, ROOT)), path);
       const ignored = read("scripts/deploy/Dockerfile.dockerignore").split("\n");
-      assert(ignored.includes(`!${path.replace(/\/$/, "")}`), `${path} does not reach the build`);
+      assert(
+        ignored.includes(`!${path.replace(/\/$/, "")}`),
+        `${path} is excluded from the build context`,
+      );
     }
   }
 });
 
-Deno.test("image, unit and task give a node the same engine settings", () => {
+Deno.test("the image, the systemd unit and the task use the same V8 flags and permissions", () => {
   const settings = (words: readonly string[]) =>
     words.filter((word) => /^--(?:v8-flags|allow-net|allow-sys)/.test(word)).toSorted();
   const task: string = JSON.parse(read("deno.json")).tasks.node;
@@ -159,7 +162,7 @@ Deno.test("image, unit and task give a node the same engine settings", () => {
   assertEquals(setting("RestartPreventExitStatus"), "64 73 78");
 });
 
-Deno.test("compose starts three nodes of one cluster, each told of where it is reached", () => {
+Deno.test("the Compose file defines three nodes of one cluster with correct advertised addresses", () => {
   const nodes = [...compose.matchAll(/^ {2}(n\d):\n((?: {4}.*\n)+)/gm)];
   assertEquals(nodes.map(([, name]) => name), ["n1", "n2", "n3"]);
   const lists = new Set<string>();
@@ -170,15 +173,21 @@ Deno.test("compose starts three nodes of one cluster, each told of where it is r
     assertEquals(flags.get("name"), name);
     assertEquals(flags.get("advertise-peer"), `${name}:8001`);
     assertEquals(flags.get("advertise-http"), `localhost:${7001 + i}`);
-    assert(body.includes(`"127.0.0.1:${7001 + i}:7001"`), "published where it says");
-    assert(body.includes(`- ${name}:/data`), "a volume of its own");
-    assert(flags.has("secret-file") && flags.has("token-file"), "closed to strangers");
+    assert(
+      body.includes(`"127.0.0.1:${7001 + i}:7001"`),
+      "the published port must match the advertised one",
+    );
+    assert(body.includes(`- ${name}:/data`), "each node needs a separate volume");
+    assert(
+      flags.has("secret-file") && flags.has("token-file"),
+      "peers and clients must be authenticated",
+    );
     lists.add(flags.get("initial")!);
   }
   assertEquals([...lists], ["n1=n1:8001,n2=n2:8001,n3=n3:8001"]);
 });
 
-Deno.test("every option that the deployment files name is one of the node's", () => {
+Deno.test("every option in the deployment files is a node option", () => {
   const help = read("src/main.ts");
   const files = [compose, read("scripts/deploy/node.env")].map((file) => joined(file).join("\n"));
   const named = files.flatMap((file) => [...file.matchAll(/(?<=[\s=])--([a-z][\w-]*)/g)])

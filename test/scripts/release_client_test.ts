@@ -10,7 +10,7 @@ function git(folder: string, ...args: string[]): string {
   return new TextDecoder().decode(stdout).trim();
 }
 
-Deno.test("a folder becomes a branch; the work tree and other branches stay as they are", async () => {
+Deno.test("commitFolder() commits a folder to a branch without changing the working tree", async () => {
   const dir = Deno.makeTempDirSync();
   const names = { GIT_AUTHOR_NAME: "a", GIT_COMMITTER_NAME: "a" };
   const mails = { GIT_AUTHOR_EMAIL: "a@b.example", GIT_COMMITTER_EMAIL: "a@b.example" };

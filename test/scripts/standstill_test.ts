@@ -12,7 +12,7 @@ const HEALTH = new URL("../../scripts/deploy/health.ts", import.meta.url).pathna
 const linux = Deno.build.os === "linux";
 
 Deno.test({
-  name: "the runner ends a node that answers nobody any more, and the health check likewise",
+  name: "the runner and the health check each kill an unresponsive node",
   ignore: !linux,
   fn: async () => {
     const dataDir = Deno.makeTempDirSync({ prefix: "pontoon-standstill-" });
@@ -24,7 +24,8 @@ Deno.test({
       if (ends.length === 1) cluster.restart(node);
     }, 500);
     const state = async () => (await cluster.status())[0];
-    const ready = () => until("it is ready", 30_000, async () => (await state()).state === "ready");
+    const ready = () =>
+      until("the node is ready", 30_000, async () => (await state()).state === "ready");
     const health = (pid: number) =>
       new Deno.Command(Deno.execPath(), {
         args: ["run", "--no-config", "--allow-all", HEALTH, `127.0.0.1:${port}`, `${pid}`, "1000"],
@@ -32,15 +33,19 @@ Deno.test({
     try {
       await ready();
       Deno.kill((await state()).pid!, "SIGSTOP");
-      await until("it is ended", 10_000, async () => await state() && ends.length === 1);
-      assertEquals(ends, ["it answered nobody any more"]);
+      await until("the node has exited", 10_000, async () => await state() && ends.length === 1);
+      assertEquals(ends, ["it stopped responding"]);
       await ready();
       const { pid } = await state();
       assertEquals((await health(pid!)).code, 0);
       Deno.kill(pid!, "SIGSTOP");
       assertEquals((await health(pid!)).code, 1);
-      await until("it is ended", 10_000, () => ends.length === 2);
-      assertEquals((await health(pid!)).code, 1, "nobody is there to be ended");
+      await until("the node has exited", 10_000, () => ends.length === 2);
+      assertEquals(
+        (await health(pid!)).code,
+        1,
+        "the health check must fail if no node is running",
+      );
     } finally {
       cluster.kill();
       await cluster.stop();
@@ -50,7 +55,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "systemd is told that the event loop turns, and how long it may be silent",
+  name: "the node sends systemd a watchdog keep-alive with its timeout",
   ignore: !linux,
   fn: async () => {
     const folder = Deno.makeTempDirSync({ prefix: "pontoon-watchdog-" });

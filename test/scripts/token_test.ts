@@ -14,7 +14,7 @@ async function shell(command: string): Promise<{ code: number; err: string }> {
 }
 
 Deno.test({
-  name: "a token file keeps owner and mode, and a new one gets its folder's owner",
+  name: "a token file keeps its owner and mode, and a new file gets its folder's owner",
   ignore: !isRoot,
   fn: async () => {
     const dir = Deno.makeTempDirSync({ prefix: "pontoon-token-" });
@@ -38,7 +38,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "a token that can't be printed is an error",
+  name: "a failure to print the token is an error",
   ignore: Deno.build.os !== "linux",
   fn: async () => {
     const { code, err } = await shell("TOKEN a > /dev/full");

@@ -120,9 +120,9 @@ function showComparisons(compared: readonly Comparison[]): void {
   const slower = compared.filter(({ ms, porcupineMs }) => ms > porcupineMs);
   const logs = compared.filter(({ name }) => name.startsWith("etcd_"));
   const sum = (of: (row: Comparison) => number) => logs.reduce((total, row) => total + of(row), 0);
-  console.log("| history | ms | Porcupine ms | times as fast |\n| --- | ---: | ---: | ---: |");
+  console.log("| history | ms | Porcupine ms | speedup |\n| --- | ---: | ---: | ---: |");
   const all = { name: "", ms: sum(({ ms }) => ms), porcupineMs: sum((row) => row.porcupineMs) };
-  console.log(`| ${logs.length} logs of etcd, together | ${times(all)}`);
+  console.log(`| ${logs.length} etcd logs, total | ${times(all)}`);
   for (const row of compared) {
     if (!logs.includes(row) || slower.includes(row)) console.log(`| ${row.name} | ${times(row)}`);
   }

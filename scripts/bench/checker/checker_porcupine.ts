@@ -91,7 +91,7 @@ async function compare(
   const startedAt = performance.now();
   const first = [own(1), await theirs(1)] as const;
   const name = `${file.split("/").at(-1)!.replace(/(-\w+)?\.\w+$/, "$1")}${
-    model === "kv-whole" ? ", keys not told apart" : ""
+    model === "kv-whole" ? ", unpartitioned" : ""
   }`;
   if (first[0].linearizable !== first[1].linearizable) {
     throw new Error(`${name}: the checker and Porcupine disagree`);

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// A line asks for a number of checks of one file: "3 kv c50-ok.txt". The answer: nanoseconds, verdict.
+// Each input line has a count, a model and a file: "3 kv c50-ok.txt". Prints nanoseconds and the verdict.
 func TestMeasureForComparison(t *testing.T) {
 	models := map[string]Model{"jepsen": etcdModel, "kv": kvModel, "kv-whole": kvNoPartitionModel}
 	parsed := map[string][]Event{}
@@ -83,7 +83,7 @@ export class Porcupine implements AsyncDisposable {
     }).output();
     if (success) return new Porcupine(folder, temporary);
     await Deno.remove(temporary, { recursive: true });
-    throw new Error(`Porcupine can't be built: ${new TextDecoder().decode(stderr)}`);
+    throw new Error(`Cannot build Porcupine: ${new TextDecoder().decode(stderr)}`);
   }
 
   /** Returns the verdict and the total time of `count` checks of a file, excluding parsing. */
@@ -96,7 +96,7 @@ export class Porcupine implements AsyncDisposable {
         return { ms: Number(answer[1]) / 1e6, linearizable: answer[2] === "true" };
       }
       const { value, done } = await this.#output.read();
-      if (done) throw new Error(`Porcupine ended on ${file}: ${this.#text}`);
+      if (done) throw new Error(`Porcupine exited while checking ${file}: ${this.#text}`);
       this.#text += value;
     }
   }

@@ -61,7 +61,7 @@ const format = flags.format === "ndjson" ? "ndjson" : "edn";
 const folder = Deno.makeTempDirSync();
 let isMet = true;
 try {
-  console.log("| history | MB | read s | judged s | peak MB | | verdict |");
+  console.log("| history | MB | read s | check s | peak MB | | verdict |");
   console.log("| --- | ---: | ---: | ---: | ---: | --- | --- |");
   for (const isolation of ["strict-serializable", "snapshot-isolation"] as const) {
     const path = `${folder}/${isolation}.${format}`;

@@ -22,7 +22,7 @@ async function partitionAt({ http }: TestNode) {
  */
 async function snapshot(node: TestNode, redis: Redis): Promise<number> {
   const before = (await partitionAt(node))?.snapshotBytes;
-  return await until("a snapshot is there", PATIENCE_MS, async () => {
+  return await until("a new snapshot exists", PATIENCE_MS, async () => {
     await redis.set("padding", PADDING);
     const after = (await partitionAt(node))?.snapshotBytes;
     return after !== before ? after : undefined;
@@ -51,7 +51,7 @@ async function carry(fill: (redis: Redis) => Promise<void>) {
   cluster.spawn(node);
   const startMs = await timed("the node is ready", () => isReady(node.http));
   const other = cluster.join("n2", node);
-  const moveMs = await timed("the other node has it", async () => {
+  const moveMs = await timed("the new node has caught up", async () => {
     const [from, to] = [await partitionAt(node), await partitionAt(other)];
     return from !== undefined && to !== undefined && to.appliedIndex >= from.commitIndex;
   });

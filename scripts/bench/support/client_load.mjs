@@ -24,7 +24,7 @@ function nodesMs() {
 }
 
 function right(value) {
-  if (value !== VALUE) throw new Error(`a wrong value: ${JSON.stringify(value)}`);
+  if (value !== VALUE) throw new Error(`unexpected value: ${JSON.stringify(value)}`);
 }
 
 async function clientOf() {

@@ -43,7 +43,7 @@ export async function loadEtcd(
   });
   const applied = await cluster.revision() - before;
   if (method !== "Range" && applied < result.perSecond * seconds) {
-    throw new Error("etcd answered writes that it did not apply");
+    throw new Error("etcd applied fewer writes than h2load counted as successful");
   }
   return result;
 }

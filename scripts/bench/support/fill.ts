@@ -16,10 +16,12 @@ export async function putAll(http: string, puts: readonly Put[]): Promise<void> 
       headers: { "content-type": "application/json", "pontoon-timeout-ms": "30000" },
       body: JSON.stringify({ operations: left.map((put) => ({ op: "put", ...put })) }),
     });
-    if (!response.ok) throw new Error(`filling: ${response.status} ${await response.text()}`);
+    if (!response.ok) {
+      throw new Error(`Cannot load records: ${response.status} ${await response.text()}`);
+    }
     const { results }: { results: { status: number }[] } = await response.json();
     const wrong = results.find(({ status }) => status >= 400 && status < 429);
-    if (wrong !== undefined) throw new Error(`filling: ${JSON.stringify(wrong)}`);
+    if (wrong !== undefined) throw new Error(`Cannot load records: ${JSON.stringify(wrong)}`);
     left = left.filter((_, i) => results[i].status > 299);
   }
 }

@@ -150,7 +150,9 @@ async function measureControl(perSecond: number, forMs: number): Promise<Disturb
     return sleep(forMs);
   });
   printTable([...control.rows]);
-  console.log(`a stranger's start, p99 during / before: ${control.p99Ratio.toFixed(2)}`);
+  console.log(
+    `control with an unrelated node, p99 during / before: ${control.p99Ratio.toFixed(2)}`,
+  );
   return control;
 }
 

@@ -34,7 +34,7 @@ export function parseFlags<const Of extends Defaults>(
     const numbers = String(given).split(",");
     const isWrong = (text: string) => !/^\d+(\.\d+)?$/.test(text);
     if (numbers.some(isWrong) || (typeof kind === "number" && numbers.length > 1)) {
-      throw new TypeError(`no number: ${given}`);
+      throw new TypeError(`not a number: ${given}`);
     }
     return typeof kind === "number" ? Number(given) : numbers.map(Number);
   };

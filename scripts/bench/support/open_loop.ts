@@ -126,7 +126,9 @@ export class OpenLoop {
     while (!this.#stopping) {
       while (next * intervalMs <= this.nowMs()) {
         if (this.#open.size >= CONNECTIONS_MAX) {
-          throw new Error("the load is more than can be sent");
+          throw new Error(
+            `Cannot sustain the request rate: ${CONNECTIONS_MAX} requests are in flight`,
+          );
         }
         const shot = this.#shoot(next, next * intervalMs).finally(() => this.#open.delete(shot));
         this.#open.add(shot);

@@ -41,7 +41,7 @@ async function redisBenchmark(load: RedisLoad): Promise<number> {
       return await runOnce(load);
     } catch (error) {
       if (attempt === ATTEMPTS_MAX) throw error;
-      console.log(`again: ${error}`);
+      console.log(`retrying: ${error}`);
     }
   }
 }

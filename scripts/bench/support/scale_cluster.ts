@@ -17,7 +17,7 @@ export async function startEven(partitions: number): Promise<TestCluster> {
   // The growth benchmark reads info-level messages from the logs.
   const cluster = TestCluster.start({ nodes: 3, partitions, flags: ["--log-level", "info"] });
   await cluster.ready(60_000);
-  await until("leaders are even", 60_000, async () => {
+  await until("leaders are balanced", 60_000, async () => {
     const counts = await leaderCounts(cluster.nodes[0]);
     return Math.max(...counts) - Math.min(...counts) <= (partitions < 3 ? 1 : 2);
   });
@@ -25,7 +25,7 @@ export async function startEven(partitions: number): Promise<TestCluster> {
 }
 
 export function viewOf(node: TestNode): Promise<ClusterView> {
-  return until(`${node.name} answers`, 10_000, () => clusterView(node.http));
+  return until(`${node.name} responds`, 10_000, () => clusterView(node.http));
 }
 
 async function leaderCounts(node: TestNode): Promise<number[]> {

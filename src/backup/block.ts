@@ -1,13 +1,14 @@
-// Blocks: a partition's copy travels in them, and a backup file consists of them. Owns their framing and
-// checksums. Must never hand out a payload whose checksum does not hold.
+// Checksummed, length-prefixed framing for partition dumps and backup files. The reader never
+// returns a payload whose checksum is wrong.
 //
-//   Numbers are big-endian. A stream, or a file, is a sequence of blocks numbered from 0:
+// Integers are big-endian. A stream or file is a sequence of blocks numbered from 0:
+//
 //   offset size
 //        0    4  "PNTB"
 //        4    1  type, see BlockType
 //        5    1  flags, 0 in this version
-//        6    4  partition, 0 if the block is about none
-//       10    4  run: which attempt to copy the partition this belongs to
+//        6    4  partition, or 0 if the block belongs to no partition
+//       10    4  run: the number of the attempt to dump this partition
 //       14    4  sequence number
 //       18    4  payload length, at most 16 MiB
 //       22    4  CRC-32 of bytes 0..22 and the payload
@@ -19,33 +20,33 @@ import { bytesEqual } from "../base/bytes.ts";
 import { CodecError } from "../base/codec.ts";
 
 export const BlockType = {
-  /** JSON, see {@linkcode FileHeader}; the first block of a file, and only of a file. */
+  /** JSON {@linkcode FileHeader}. The first block of a file; streams have none. */
   Header: 1,
-  /** JSON, see {@linkcode CopyBegin}. */
+  /** JSON {@linkcode CopyBegin}. */
   Begin: 2,
   /** Records in key order. */
   Records: 3,
-  /** JSON, see {@linkcode CopyEnd}. */
+  /** JSON {@linkcode CopyEnd}. */
   End: 4,
-  /** Changes of a partition after the last ones, or after its copy. */
+  /** Changes that follow the partition's previous `Changes` block, or its dump. */
   Changes: 5,
-  /** JSON, see {@linkcode ChangesGone}: no later change of the partition will come. */
+  /** JSON {@linkcode ChangesGone}. The file has no later changes of this partition. */
   ChangesGone: 6,
-  /** JSON, see {@linkcode FileTrailer}; the last block of a whole file. */
+  /** JSON {@linkcode FileTrailer}. The last block of a complete file. */
   Trailer: 7,
-  /** Pieces of long values, before the records that they belong to. */
+  /** Item chunks of large collections. They precede the records that they belong to. */
   Items: 8,
-  /** JSON, see {@linkcode CommonMoment}. */
+  /** JSON {@linkcode CommonMoment}: a consistent cut. */
   Moment: 9,
 } as const;
 
-/** The request header in which a client names the highest block type that it can read. */
+/** Request header in which a client declares the highest block type that it can read. */
 export const BLOCK_TYPES_HEADER = "pontoon-block-types";
 
 export type BlockType = typeof BlockType[keyof typeof BlockType];
 
 export const BLOCK_HEADER_SIZE_BYTES = 26;
-/** One value of the largest size, and room for what else a block may hold. */
+/** Payload limit, which fits one value of the maximum size plus the rest of its block. */
 export const BLOCK_PAYLOAD_SIZE_BYTES_MAX = 16 * 1024 * 1024;
 
 const MAGIC = Uint8Array.of(0x50, 0x4e, 0x54, 0x42);
@@ -67,7 +68,7 @@ function checksumOf(header: Uint8Array, payload: Uint8Array): number {
   return crc32(payload, crc32(header.subarray(0, CHECKSUM_OFFSET)));
 }
 
-/** The block's bytes, header and payload. */
+/** Encodes a block's header and payload. */
 export function encodeBlock(block: Block): Uint8Array<ArrayBuffer> {
   const { type, partition, run, sequence, payload } = block;
   assert(payload.length <= BLOCK_PAYLOAD_SIZE_BYTES_MAX, "a block's payload is bounded");
@@ -85,8 +86,8 @@ export function encodeBlock(block: Block): Uint8Array<ArrayBuffer> {
 }
 
 /**
- * Cuts a stream of bytes into blocks. Each must carry the next number, so that a block that is lost, moved
- * or doubled is noticed as well as one that is damaged.
+ * Incremental decoder that splits a byte stream into blocks. It checks sequence numbers as well as
+ * checksums, so it also detects missing, reordered and duplicated blocks.
  */
 export class BlockReader {
   #parts: Uint8Array<ArrayBuffer>[] = [];
@@ -94,35 +95,38 @@ export class BlockReader {
   #sequence: number;
   #offset: number;
 
-  /** @param sequence number of the first block @param offset where it begins, for messages */
+  /** Starts at block number `sequence`, whose byte `offset` is used in error messages. */
   constructor(sequence = 0, offset = 0) {
     this.#sequence = sequence;
     this.#offset = offset;
   }
 
-  /** Where the next block begins: everything before it was read and is whole. */
+  /** Byte offset of the next block. All earlier bytes have been read and verified. */
   get offset(): number {
     return this.#offset;
   }
 
-  /** The number that the next block must carry. */
+  /** Expected sequence number of the next block. */
   get sequence(): number {
     return this.#sequence;
   }
 
-  /** Bytes from `offset` on that make no whole block yet. */
+  /** Number of buffered bytes after `offset`. */
   get pendingBytes(): number {
     return this.#buffered;
   }
 
-  /** Takes more bytes; from now on they belong to the reader. */
+  /** Buffers more input. The reader takes ownership of `bytes`. */
   push(bytes: Uint8Array<ArrayBuffer>): void {
     if (bytes.length === 0) return;
     this.#parts.push(bytes);
     this.#buffered += bytes.length;
   }
 
-  /** The next whole block; undefined until more bytes come. Throws CodecError, then again at every call. */
+  /**
+   * Returns the next block, or undefined if more input is needed. Throws `CodecError` on a corrupt
+   * block, and on every later call.
+   */
   next(): Block | undefined {
     if (this.#buffered < BLOCK_HEADER_SIZE_BYTES) return undefined;
     const header = this.#joined(BLOCK_HEADER_SIZE_BYTES).subarray(0, BLOCK_HEADER_SIZE_BYTES);
@@ -153,7 +157,7 @@ export class BlockReader {
     return { type, partition, run, sequence, payload };
   }
 
-  /** The first part, with at least `count` bytes in it. */
+  /** Returns the first buffer, after merging all buffers if it is shorter than `count` bytes. */
   #joined(count: number): Uint8Array<ArrayBuffer> {
     const [first] = this.#parts;
     if (first.length >= count) return first;

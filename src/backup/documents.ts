@@ -1,74 +1,79 @@
-// The JSON blocks of a copy and of a backup file: their fields, and the checks that make them so. A document
-// of another format version is refused by name.
+// Schemas and validating decoders for the JSON metadata blocks of partition dumps and backup files.
+//
+// Property names are part of the file format. Every decoder throws `CodecError` on invalid input,
+// including an unknown format version.
 
 import { utf8Bytes, utf8TextOrUndefined } from "../base/bytes.ts";
 import { CodecError } from "../base/codec.ts";
 import type { WatchPosition } from "../store/history.ts";
 import type { Content, ContentPart } from "./content_hash.ts";
 
-/** Version of the blocks, their payloads and these documents together. */
+/** Format version, which covers the framing, the binary payloads and the JSON blocks. */
 export const BACKUP_FORMAT_VERSION = 1;
 
 /** The first block of a file. */
 export interface FileHeader {
   readonly formatVersion: number;
   readonly clusterId: string;
-  /** Program version of the node that gave the map. */
+  /** Pontoon version of the node that returned the cluster map. */
   readonly version: string;
-  /** When the backup began, ms since the epoch by the clock of the machine that made it. */
+  /** Start time of the backup in Unix milliseconds, by the backup client's clock. */
   readonly createdMs: number;
-  /** The data partitions and their hash slots, each pair half-open. */
+  /** The data partitions and their half-open hash slot ranges. */
   readonly partitions: readonly {
     readonly partition: number;
     readonly slots: readonly (readonly [number, number])[];
   }[];
 }
 
-/** The beginning of a partition's copy. */
+/** The first block of a partition dump. */
 export interface CopyBegin {
   readonly formatVersion: number;
   readonly partition: number;
-  /** Names the copy on its node, so that a reader can resume it. */
+  /** ID of the dump on its node, which a client uses to resume it. */
   readonly copy: string;
   readonly nodeId: string;
-  /** The copy holds exactly what the log up to this index made. */
+  /** Applied index. The dump holds exactly the state produced by the log up to this index. */
   readonly applied: number;
-  /** Partition time then; expiry is relative to it. */
+  /** Partition time at `applied`. Expiry times are relative to it. */
   readonly timeMs: number;
-  /** Records in the state, those that have expired but are not reaped yet included. */
+  /** Number of records in the state, including expired records that have not been reaped. */
   readonly records: number;
-  /** When it began by the clock of the machine that made the backup; 0 on the wire. */
+  /** Start time of the dump by the backup client's clock. The node sends 0. */
   readonly wallMs: number;
-  /** The node's API; empty on the wire. */
+  /** Base URL of the node's HTTP API. The node sends an empty string. */
   readonly url: string;
 }
 
-/** The end of a partition's copy, as its node computed it over the same frozen state. */
+/** The last block of a partition dump. The node computes it over the same frozen state. */
 export interface CopyEnd {
-  /** Of the live records. */
+  /** Content hash of the live records. */
   readonly content: Content;
-  /** What `GET /cluster/hash` gives for a replica at the copy's index. */
+  /** State hash that `GET /cluster/hash` returns for a replica at the dump's index. */
   readonly stateHash: string;
 }
 
-/** Why changes end before the backup does. */
+/** The reason why a partition's changes stop before the end of the backup. */
 export interface ChangesGone {
   readonly reason: string;
 }
 
-/** Where all partitions were together, between two writes or transactions. All changes up to there came before it. */
+/**
+ * A consistent cut: one applied index per partition, with no transaction partly applied. All
+ * changes up to the cut precede this block in the file.
+ */
 export interface CommonMoment {
-  /** When it was found, by the clock of the machine that made the backup. */
+  /** Time at which the cut was found, by the backup client's clock. */
   readonly wallMs: number;
   readonly partitions: readonly {
     readonly partition: number;
     readonly applied: number;
-    /** Partition time there. */
+    /** Partition time at `applied`. */
     readonly timeMs: number;
   }[];
 }
 
-/** A partition in a whole file. */
+/** The trailer's summary of one partition. */
 export interface PartitionSummary {
   readonly partition: number;
   readonly run: number;
@@ -76,18 +81,18 @@ export interface PartitionSummary {
   readonly timeMs: number;
   readonly stateHash: string;
   readonly content: Content;
-  /** How far its changes go, and the partition's time there. */
+  /** Position up to which changes were recorded. */
   readonly changesTo: WatchPosition;
   readonly changesTimeMs: number;
 }
 
-/** The last block of a whole file. */
+/** The last block of a complete file. */
 export interface FileTrailer {
   readonly finishedMs: number;
   readonly partitions: readonly PartitionSummary[];
-  /** Of the copies together, each at its index. */
+  /** Combined content hash of all dumps, each at its own index. */
   readonly content: Content;
-  /** Of every byte before this block. 64 hex digits. */
+  /** SHA-256 of every byte before this block, as 64 hex digits. */
   readonly sha256: string;
 }
 
@@ -152,7 +157,6 @@ function contentOf(fields: Fields): Content {
   };
 }
 
-/** Throws CodecError, as all of these do. */
 export function decodeHeader(payload: Uint8Array): FileHeader {
   const fields = parse(payload);
   return {
@@ -195,7 +199,7 @@ export function decodeChangesGone(payload: Uint8Array): ChangesGone {
   return { reason: text(parse(payload), "reason") };
 }
 
-/** `wallMs` is 0 where a node answers it. */
+/** Decodes a consistent cut. A node's response has no `wallMs`, which then defaults to 0. */
 export function decodeMoment(payload: Uint8Array): CommonMoment {
   const fields = parse(payload);
   return {

@@ -1,4 +1,4 @@
-// Copies of partitions and the files that keep them.
+// Entry point for the partition dump and backup file formats.
 
 export * from "./block.ts";
 export * from "./content_hash.ts";

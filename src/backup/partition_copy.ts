@@ -1,5 +1,8 @@
-// A partition's frozen state as blocks, made in steps: the node does other work in between. Owns what a copy
-// holds: the live records at one applied index, and at its end two hashes of it.
+// Serializes a partition's frozen state as a stream of blocks, called a dump.
+//
+// A dump holds the live records at one applied index, followed by their content hash and the state
+// hash. The functions are generators that yield after a small amount of work, so that the node
+// keeps serving requests.
 
 import { BytesWriter } from "../base/codec.ts";
 import { piecesOf } from "../store/long/edits.ts";
@@ -17,21 +20,21 @@ import {
 } from "./documents.ts";
 import { type ItemsPiece, writePiece, writeRecord } from "./records.ts";
 
-/** A block of records ends with the one that reaches this size: a third of a ms of work. */
+/** Size at which a `Records` block is emitted. It amounts to about 0.3 ms of work. */
 const RECORDS_SIZE_BYTES = 32 * 1024;
-/** What is hashed in one step: about a tenth of a ms. */
+/** Bytes hashed between yields, about 0.1 ms of work. */
 const HASHED_SIZE_BYTES = 64 * 1024;
-/** What a record costs beside its bytes. */
+/** Fixed cost charged per record, in addition to its key and value. */
 const RECORD_OVERHEAD_BYTES = 64;
 
-/** What of a state is copied. */
+/** The state to dump and its identity. */
 export interface CopySource {
   readonly partition: number;
   readonly nodeId: string;
-  /** Names it on its node. */
+  /** ID of the dump on this node. */
   readonly copy: string;
   readonly applied: number;
-  /** Must not change while it is copied (see Store.freeze). */
+  /** The frozen state. It must not change during the dump (see `Store.freeze`). */
   readonly state: StoreState;
 }
 
@@ -41,19 +44,19 @@ function* liveRecords(
 ): Generator<RecordView> {
   for (const record of records.range(start, undefined)) {
     if (record.expiresAtMs !== undefined && record.expiresAtMs <= timeMs) continue;
-    // A key of a lease is restored with the time that it has left.
+    // A leased key is dumped with the lease's remaining time as its TTL.
     yield leases.of(record.key) === undefined ? record : leases.shown(record.view(), steps.sumMs);
   }
 }
 
-/** The pieces of a record's value; none if it is no long one. */
+/** Yields the item chunks of a large collection, and nothing for any other value. */
 function* piecesIn({ records }: StoreState, { key, value }: RecordView): Generator<ItemsPiece> {
   if (!isLong(value)) return;
   let number = 0;
   for (const edits of piecesOf(records.lists(key) ?? [])) yield { key, number: number++, edits };
 }
 
-/** The content of a state's live records, in steps. */
+/** Computes the content hash of the live records incrementally. */
 export function* contentSteps(state: StoreState): Generator<void, ContentSum> {
   const sum = new ContentSum();
   let sizeBytes = 0;
@@ -72,17 +75,17 @@ export function* contentSteps(state: StoreState): Generator<void, ContentSum> {
   return sum;
 }
 
-/** What a copy is to hold. */
+/** Options for a dump. */
 export interface CopyQuery {
   /** Sends an empty `Items` block first, to find out whether the client can read such blocks. */
   readonly probes?: boolean;
-  /** Resumes a copy that was cut off after this key. */
+  /** Last key received, when resuming an interrupted dump. */
   readonly after?: string;
-  /** `hash`: beginning and end only. */
+  /** With `hash`, only the `Begin` and `End` blocks are sent. */
   readonly want: "records" | "hash";
 }
 
-/** The copy's blocks, numbered from 0, and `undefined` where a step made none. */
+/** Yields the dump's blocks, numbered from 0, and `undefined` for a step that produced no block. */
 export function* copyBlocks(
   source: CopySource,
   { after, want, probes }: CopyQuery,
@@ -101,7 +104,7 @@ export function* copyBlocks(
     const writer = new BytesWriter(2 * RECORDS_SIZE_BYTES);
     const pieces = new BytesWriter();
     if (probes) yield block(BlockType.Items, pieces.take());
-    // No key lies between a key and the same key with a zero byte appended.
+    // Appending a zero byte gives the immediate successor of a key.
     for (const record of liveRecords(state, after === undefined ? "" : after + "\0")) {
       for (const piece of piecesIn(state, record)) {
         writePiece(pieces, piece);

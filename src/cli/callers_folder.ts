@@ -1,19 +1,19 @@
-// `deno task` and npm's scripts run a program in the repository's root, wherever they are called. Paths that
-// are typed mean the caller's folder.
+// Restores the user's working directory. `deno task` and npm scripts run in the repository root,
+// but relative paths in arguments should resolve against the directory in `INIT_CWD`.
 
 import { fileURLToPath } from "node:url";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 
-/** Goes back to the folder from which the task was called. Does nothing without permission to read INIT_CWD. */
+/** Changes to `INIT_CWD`. Does nothing without permission to read that variable. */
 export function enterCallersFolder(): void {
   if (Deno.permissions.querySync({ name: "env", variable: "INIT_CWD" }).state !== "granted") return;
   const folder = Deno.env.get("INIT_CWD");
-  // A folder of another task, further up, has nothing to do with where this program was started.
+  // Outside the repository root, `INIT_CWD` was inherited from an unrelated parent task.
   if (folder === undefined || Deno.realPathSync(".") !== Deno.realPathSync(ROOT)) return;
   try {
     Deno.chdir(folder);
   } catch {
-    // It is gone, or not ours to enter: paths go by the root, as the shell's own would fail.
+    // The directory is missing or inaccessible, so paths resolve against the repository root.
   }
 }

@@ -1,5 +1,5 @@
-// What every command has at hand: the options given before or after its name, the streams, and the client,
-// which is connected when first asked for and closed at the end.
+// Per-command context: global options, I/O streams, the interrupt signal and a lazily connected SDK
+// client.
 
 import { setTimeout } from "node:timers/promises";
 import { TIMER_MS_MAX } from "../client/calls/long_timer.ts";
@@ -14,11 +14,11 @@ import {
 } from "./format.ts";
 import type { Io, Signal } from "./io.ts";
 
-/** The nodes of `deno task cluster`: any of them may be down. */
+/** The three nodes that `deno task cluster` starts. All are listed because any may be down. */
 const ENDPOINTS_DEFAULT = [7001, 7002, 7003].map((port) => `http://127.0.0.1:${port}`).join();
 const TIMEOUT_DEFAULT = "10s";
 
-/** Options that every command takes. */
+/** Options that every command accepts. */
 export interface GlobalOptions {
   readonly endpoints?: string;
   readonly output?: OutputForm;
@@ -28,13 +28,13 @@ export interface GlobalOptions {
   readonly tokenFile?: string;
 }
 
-/** Options of commands that read. */
+/** Options of the read commands. */
 export interface ConsistencyOptions {
   readonly consistency?: "linearizable" | "stale";
   readonly maxStaleness?: string;
 }
 
-/** How a reading command's options look to the SDK. */
+/** Converts consistency flags to SDK read options. */
 export function readOptions({ consistency, maxStaleness }: ConsistencyOptions): ReadOptions {
   if (maxStaleness !== undefined && consistency !== "stale") {
     throw usage("--max-staleness needs --consistency stale");
@@ -58,22 +58,22 @@ export class Context {
     this.onSignal(["SIGINT"], () => this.interrupt());
   }
 
-  /** Calls back for each of these signals until the command has ended. */
+  /** Handles the given signals until the command finishes. */
   onSignal(signals: readonly Signal[], callback: (signal: Signal) => void): void {
     this.#listening.push(this.io.onSignal(signals, callback));
   }
 
-  /** Aborted when the user wants an end. */
+  /** Signal that is aborted when the user interrupts the command. */
   get interrupted(): AbortSignal {
     return this.#interrupt.signal;
   }
 
-  /** Ends what can be ended, as Ctrl-C does. */
+  /** Interrupts the command, as Ctrl-C does. */
   interrupt(): void {
     this.#interrupt.abort();
   }
 
-  /** Whether the user named nodes. */
+  /** Whether the user specified endpoints. */
   get hasEndpoints(): boolean {
     return (this.options.endpoints ?? this.io.env("PONTOON_ENDPOINTS")) !== undefined;
   }
@@ -85,19 +85,19 @@ export class Context {
     return endpoints;
   }
 
-  /** What the cluster asks clients for; undefined if the user has none. */
+  /** The bearer token, or undefined if none is configured. */
   get token(): string | undefined {
     const { tokenFile } = this.options;
     if (tokenFile === undefined) return this.io.env("PONTOON_TOKEN") || undefined;
     return Deno.readTextFileSync(tokenFile).trim();
   }
 
-  /** The form of output: what was asked for, or what suits the command. */
+  /** Returns the requested output format, or the command's default `suitable`. */
   form(suitable: OutputForm = "table"): OutputForm {
     return this.options.output ?? suitable;
   }
 
-  /** The client, connected. Throws PontoonError `connection`. */
+  /** Returns the client, connecting on first use. Rejects with `PontoonError` code `connection`. */
   kv(): Promise<Kv> {
     const hooks: Hooks = this.options.verbose
       ? {
@@ -118,34 +118,34 @@ export class Context {
     });
   }
 
-  /** A key as it was typed: text, or base64url with --key64. Throws TypeError. */
+  /** Parses a key argument, which is base64url with `--key64`. Throws `TypeError`. */
   key(text: string): Key {
     return this.options.key64 ? bytesOfBase64(text) : text;
   }
 
-  /** A line of results. */
+  /** Prints a line to standard output. */
   print(line: string): void {
     this.io.out.write(`${line}\n`);
   }
 
-  /** A result as one line of JSON. */
+  /** Prints a value as one line of JSON. */
   printJson(document: unknown): void {
     this.print(jsonLine(document));
   }
 
-  /** A result in the form that was asked for; `raw` if its bare text is another one. */
+  /** Prints a result as `document`, `text` or `raw`, depending on the output format. */
   tell(document: unknown, text: string, raw = text): void {
     const form = this.form();
     if (form === "json") this.printJson(document);
     else this.print(form === "raw" ? raw : text);
   }
 
-  /** Waits, no longer than until `signal` fires: as a rule, until the user wants an end. */
+  /** Sleeps for `durationMs`, or returns early when `signal` is aborted. */
   async pause(durationMs: number, signal: AbortSignal = this.interrupted): Promise<void> {
     await setTimeout(Math.min(durationMs, TIMER_MS_MAX), undefined, { signal }).catch(() => {});
   }
 
-  /** A line for people, beside the results. */
+  /** Prints a diagnostic line to standard error. */
   note(line: string): void {
     this.io.err.write(`${printableLines(line)}\n`);
   }
@@ -157,7 +157,7 @@ export class Context {
   }
 }
 
-/** A command's work: arguments and options as the parser read them. */
+/** A command's implementation, which receives the parsed arguments and options. */
 export type Action = (
   context: Context,
   args: string[],
@@ -166,5 +166,5 @@ export type Action = (
   options: any,
 ) => Promise<void>;
 
-/** Makes an action one of commander's. */
+/** Adapts an {@linkcode Action} to a commander action handler. */
 export type Run = (action: Action) => (...parameters: unknown[]) => Promise<void>;

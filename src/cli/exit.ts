@@ -1,5 +1,4 @@
-// How the command line ends: one exit code for each kind of end, and a sentence for people on standard
-// error. Owns the codes, which scripts rely on.
+// Maps errors to exit codes and messages. Scripts depend on the codes, so they must not change.
 
 import { PontoonError } from "../client/mod.ts";
 
@@ -15,7 +14,7 @@ export const EXIT = {
 
 export type ExitCode = typeof EXIT[keyof typeof EXIT];
 
-/** The part of the help that explains them. */
+/** Help section that documents the exit codes. */
 export const EXIT_HELP = `Exit codes
   0  done
   1  error
@@ -25,19 +24,19 @@ export const EXIT_HELP = `Exit codes
   5  unavailable: nothing was done, try again
   6  outcome unknown: it may have been done, or may yet be`;
 
-/** A command that ends with a code of its own, after it has said why. */
+/** An error that terminates a command with a specific exit code. */
 export class Exit extends Error {
   override readonly name = "Exit";
   readonly code: ExitCode;
 
-  /** @param message for standard error; none if it is empty */
+  /** The message is printed to standard error unless it is empty. */
   constructor(code: ExitCode, message = "") {
     super(message);
     this.code = code;
   }
 }
 
-/** Wrong usage that the parser of options can't see. */
+/** Creates a usage error for a mistake that the option parser cannot detect. */
 export function usage(message: string): Exit {
   return new Exit(EXIT.usage, message);
 }
@@ -45,7 +44,7 @@ export function usage(message: string): Exit {
 const CONFLICT_CODES: ReadonlySet<string> = new Set(["conflict", "condition-failed"]);
 const NOT_FOUND_CODES: ReadonlySet<string> = new Set(["not-found", "unknown-member"]);
 
-/** The code that `error` ends in. */
+/** Returns the exit code for an error. */
 export function exitCodeOf(error: unknown): ExitCode {
   if (error instanceof Exit) return error.code;
   if (error instanceof TypeError || error instanceof RangeError) return EXIT.usage;
@@ -56,7 +55,7 @@ export function exitCodeOf(error: unknown): ExitCode {
   return error.retryable ? EXIT.unavailable : EXIT.error;
 }
 
-/** What to tell people about `error`. */
+/** Returns the user-facing message for an error. */
 export function messageOf(error: unknown): string {
   if (!(error instanceof PontoonError)) {
     return error instanceof Error ? error.message : String(error);

@@ -1,5 +1,8 @@
-// Many keys on their way into the cluster. What one request brings to a partition shares its log entries, so keys wait
-// until there are enough for each of their partitions: a key by itself costs each replica as much as hundreds together.
+// Write batching for bulk loads (import, restore and follow).
+//
+// The operations that one request sends to a partition share Raft log entries, and an entry with
+// one key costs a replica about as much as an entry with hundreds. Writes are therefore buffered
+// until there are enough for each partition that they touch.
 
 import {
   type BatchOperation,
@@ -12,44 +15,47 @@ import type { Context } from "./context.ts";
 import { Exit, exitCodeOf, messageOf } from "./exit.ts";
 import { keyText, textOf } from "./format.ts";
 
-/** Operations that wait, however few partitions they are of; and for each of these. */
+/** A batch is full at `COUNT_A_PARTITION` operations per partition, but at least `COUNT_MIN`. */
 const COUNT_MIN = 1600;
 const COUNT_A_PARTITION = 200;
-/** Bytes that wait. */
+/** Buffered size at which a batch is full regardless of its count. */
 const SIZE_BYTES_MAX = 32 * 1024 * 1024;
-/** Operations on their way at once: what a node does within the time of one attempt. */
+/** Maximum operations in flight, chosen so that a node completes them within one attempt. */
 const AT_ONCE = 4000;
-/** A cluster that is being filled may take longer for an answer than one at rest. */
+/** Minimum timeout. A cluster under bulk load responds more slowly than an idle one. */
 const TIMEOUT_MS_MIN = 60_000;
 
-/** How long a request waits that fills a cluster. */
+/** Returns the abort signal and timeout for a bulk load request. */
 export function patience(
   { interrupted, timeoutMs }: Pick<Context, "interrupted" | "timeoutMs">,
 ): { readonly signal: AbortSignal; readonly timeoutMs: number } {
   return { signal: interrupted, timeoutMs: Math.max(timeoutMs, TIMEOUT_MS_MIN) };
 }
 
-/** What fills a cluster. */
+/** A put or a delete. */
 export type Change = Exclude<BatchOperation, { readonly op: "get" }>;
 
-/** A change that waits, and the number of the line that says so. */
+/** A buffered operation and the input line that it came from. */
 interface Waiting {
   readonly operation: BatchOperation;
   readonly line: number | undefined;
 }
 
-/** Takes over a change that the cluster has refused; false if it can't. */
+/** Handler for a rejected operation. Returns false if it cannot handle the error. */
 type Rescue = (operation: BatchOperation, error: PontoonError) => boolean;
 
 export class Filler {
-  /** Changes that were made. */
+  /** Number of operations applied. */
   made = 0;
-  /** Keys that were there already, and are as they were. */
+  /** Number of conditional puts skipped because the key existed. */
   skipped = 0;
   readonly #kv: Pick<Kv, "partitionOf" | "batch">;
   readonly #context: Pick<Context, "interrupted" | "timeoutMs">;
   readonly #partitions = new Set<number>();
-  /** By key, where only the last change of a key counts: each would need a log entry of its own. */
+  /**
+   * Buffered operations. Unconditional writes are coalesced by key, because each write to the same
+   * key would need a separate log entry.
+   */
   #waiting = new Map<unknown, Waiting>();
   #sizeBytes = 0;
 
@@ -61,10 +67,10 @@ export class Filler {
     this.#context = context;
   }
 
-  /** Of `sizeBytes`, about. */
+  /** Buffers an operation whose approximate size is `sizeBytes`. */
   add(change: Change, sizeBytes: number, line?: number): void {
     const { key, ifRevision } = change;
-    // A key that was about to expire is set and expires at once.
+    // A key that was about to expire gets the minimum TTL.
     const operation = change.op === "put" && change.ttlMs !== undefined
       ? { ...change, ttlMs: Math.max(1, change.ttlMs) }
       : change;
@@ -73,7 +79,7 @@ export class Filler {
     this.#sizeBytes += sizeBytes;
   }
 
-  /** Whether it is time to send what waits. */
+  /** Whether the caller should flush. */
   get isFull(): boolean {
     const wanted = Math.max(COUNT_MIN, COUNT_A_PARTITION * this.#partitions.size);
     return this.#waiting.size >= wanted || this.#sizeBytes >= SIZE_BYTES_MAX;
@@ -84,8 +90,8 @@ export class Filler {
   }
 
   /**
-   * Sends what waits; others may be added meanwhile. Throws the first failure: as it is if the cluster may get over it,
-   * else an Exit that names line and key.
+   * Sends the buffered operations. More may be added concurrently. Throws the first failure:
+   * unchanged if it is retryable, and otherwise as an `Exit` that names the line and key.
    */
   async flush(rescue?: Rescue): Promise<void> {
     const waiting = [...this.#waiting.values()];
@@ -112,7 +118,7 @@ export class Filler {
   }
 }
 
-/** Runs operations, each partition's together and in their order; the results are in theirs. */
+/** Runs operations grouped by partition, in order within each. Returns results in input order. */
 async function runByPartition(
   kv: Pick<Kv, "partitionOf" | "batch">,
   operations: readonly BatchOperation[],

@@ -1,23 +1,23 @@
-// What a command reads and writes, so that tests can run one without a process. Output is written whole or
-// ends the command; only what comes after the reader of a pipe has gone is dropped.
+// Abstraction over standard streams, environment and signals, so that tests can run commands
+// in-process. A failed write fails the command, except that output to a closed pipe is dropped.
 
-/** One stream of output. */
+/** An output stream. */
 export interface Output {
   readonly isTerminal: boolean;
   columns(): number;
   rows(): number;
-  /** The reader of this pipe has gone (`kv scan | head`): whatever comes now is dropped. */
+  /** Whether the pipe's reader has exited (`kv scan | head`). Further writes are dropped. */
   readonly isClosed?: boolean;
-  /** Throws OutputError if it can't be written. */
+  /** Writes all of `data`. Throws `OutputError` on failure. */
   write(data: string | Uint8Array): void;
 }
 
-/** What was to be printed is lost, in part or as a whole. */
+/** Some or all of the output could not be written. */
 export class OutputError extends Error {
   override readonly name = "OutputError";
 }
 
-/** What other processes and terminals tell this one. */
+/** The POSIX signals that commands can handle. */
 export type Signal = "SIGINT" | "SIGQUIT" | "SIGTERM" | "SIGHUP" | "SIGUSR1" | "SIGUSR2";
 
 export interface Io {
@@ -26,15 +26,15 @@ export interface Io {
   stdin(): ReadableStream<Uint8Array>;
   readonly stdinIsTerminal: boolean;
   env(name: string): string | undefined;
-  /** Calls back for each signal of these that comes, in place of what it does by itself; returns how to end that. */
+  /** Replaces the default action of the signals. Returns a function that removes the handler. */
   onSignal(signals: readonly Signal[], callback: (signal: Signal) => void): () => void;
-  /** Single key presses from now on; undefined without a terminal. The returned function ends it. */
+  /** Reports key presses. Returns a function that stops this, or undefined without a terminal. */
   onKey(callback: (key: string) => void): (() => void) | undefined;
 }
 
 const COLUMNS_DEFAULT = 80;
 const ROWS_DEFAULT = 24;
-/** A pipe that is full and does not block is tried again after this long. */
+/** Wait before retrying a write to a full non-blocking pipe. */
 const FULL_PIPE_WAIT_MS = 5;
 const encoder = new TextEncoder();
 
@@ -43,7 +43,7 @@ interface FileLike {
   isTerminal(): boolean;
 }
 
-/** One of the process's streams as output. */
+/** Wraps a file or standard stream as an {@linkcode Output}. */
 export function outputTo(file: FileLike): Output {
   let closed = false;
   return {
@@ -68,7 +68,7 @@ export function outputTo(file: FileLike): Output {
   };
 }
 
-/** Messages: there is no other place to say that they can't be written. */
+/** Wraps standard error. Write errors are ignored because there is nowhere to report them. */
 function messagesTo(file: FileLike): Output {
   const output = outputTo(file);
   return {
@@ -88,7 +88,7 @@ function waitSync(durationMs: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, durationMs);
 }
 
-/** What the system says, without the number that it has for it. */
+/** Returns an error's message without the "(os error N)" suffix. */
 export function reasonOf(cause: unknown): string {
   const message = cause instanceof Error ? cause.message : String(cause);
   return message.replace(/ \(os error \d+\)/, "");
@@ -102,7 +102,7 @@ function consoleSize(): { columns: number; rows: number } {
   }
 }
 
-/** The process's own streams. */
+/** Returns the {@linkcode Io} of the current process. */
 export function processIo(): Io {
   return {
     out: outputTo(Deno.stdout),
@@ -134,7 +134,7 @@ export function processIo(): Io {
         try {
           Deno.stdin.setRaw(false);
         } catch {
-          // The terminal is gone.
+          // The terminal has been closed.
         }
       };
     },

@@ -1,5 +1,5 @@
-// Values too long for one request: written page by page. And their lines in exports: one for each page, numbered by `part`;
-// all but the last say `more`.
+// Paginated reads and writes of collections that are too large for one request. In an export, each
+// page is a line numbered by `part`, and `more` is true on all but the last.
 
 import { type Entry, type Key, type Kv, PontoonError } from "../client/mod.ts";
 import { latin1OfKey } from "../client/forms/key.ts";
@@ -7,13 +7,13 @@ import type { Context } from "./context.ts";
 import { entryDocument, jsonLine } from "./format.ts";
 import { patience } from "./gathering.ts";
 
-/** Some items of a value. */
+/** One page of a collection's items. */
 export interface ItemsPart {
   readonly key: Key;
-  /** The text of their document. */
+  /** The items as JSON text. */
   readonly items: string | Uint8Array;
   readonly contentType: string | undefined;
-  /** From 1, with which the value begins anew. */
+  /** Page number. Part 1 starts, or restarts, the collection. */
   readonly part: number;
   readonly more: boolean;
   readonly ttlMs: number | undefined;
@@ -21,14 +21,17 @@ export interface ItemsPart {
 
 export interface PartsOptions {
   readonly signal: AbortSignal;
-  /** As of the `moment` of a list; absent: now. */
+  /** Snapshot ID from a scan. If omitted, the current state is read. */
   readonly moment?: string | undefined;
 }
 
-/** Times that a list which changes is read anew. */
+/** Maximum attempts to read a list that keeps changing between pages. */
 const BEGINNINGS_MAX = 100;
 
-/** A value page by page; nothing if it has gone. If a list changes between two pages, part 1 comes again. */
+/**
+ * Yields a collection's pages, or nothing if the key is absent. Restarts at part 1 if a list
+ * changes between pages.
+ */
 async function* partsOf(
   kv: Kv,
   key: Key,
@@ -48,7 +51,7 @@ async function* partsOf(
   }
 }
 
-/** The lines of a value. */
+/** Yields the export lines of a large collection. */
 export async function* linesOfParts(
   kv: Kv,
   { key }: Entry<unknown>,
@@ -61,7 +64,7 @@ export async function* linesOfParts(
   }
 }
 
-/** Copies a value into another cluster. */
+/** Copies a large collection to another cluster. */
 export async function copyParts(
   source: Kv,
   target: Kv,
@@ -76,13 +79,13 @@ export async function copyParts(
   await writer.end();
 }
 
-/** Sets values by their parts, one value after the other. */
+/** Writes large collections part by part, one collection at a time. */
 export class PartsWriter {
   readonly #kv: Kv;
   readonly #context: Pick<Context, "interrupted" | "timeoutMs">;
-  /** The value that is not whole yet. */
+  /** The partly written collection. */
   #open: { readonly key: Key; readonly revision: number } | undefined;
-  /** The parts of a value that is left alone come to their end, too. */
+  /** Whether the current collection is skipped, so that its remaining parts are ignored. */
   #isLeft = false;
 
   constructor(kv: Kv, context: Pick<Context, "interrupted" | "timeoutMs">) {
@@ -90,12 +93,15 @@ export class PartsWriter {
     this.#context = context;
   }
 
-  /** The key whose value is not whole yet. */
+  /** Key of the partly written collection, if any. */
   get openKey(): Key | undefined {
     return this.#open?.key;
   }
 
-  /** False if the key is there and has to be left alone. Throws TypeError on a part that can't follow the last one. */
+  /**
+   * Writes a part. Returns false if the key already existed and is skipped. Throws `TypeError` if
+   * the part does not continue the current collection.
+   */
   async add(given: ItemsPart, ifAbsent: boolean): Promise<boolean> {
     const { key, items, contentType = "", part, more, ttlMs } = given;
     const options = patience(this.#context);
@@ -124,7 +130,7 @@ export class PartsWriter {
     });
   }
 
-  /** Removes a value of which no more comes: it went away while it was read. */
+  /** Deletes a partly written collection, whose source was deleted while it was being read. */
   async end(): Promise<void> {
     const open = this.#open;
     this.#open = undefined;

@@ -1,4 +1,4 @@
-// `deno task kv`: runs one command line in this process.
+// Entry point of the `kv` command-line client (`deno task kv`).
 
 import { enterCallersFolder } from "./callers_folder.ts";
 import { processIo } from "./io.ts";

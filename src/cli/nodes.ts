@@ -1,23 +1,23 @@
-// Asks the nodes themselves, one by one, without the SDK, which asks the node that serves best: for commands that are
-// about each node.
+// Sends requests to specific nodes, for commands that report on each node. It bypasses the SDK,
+// which chooses the node itself.
 
 import type { ClusterView } from "../client/mod.ts";
 import { TIMER_MS_MAX } from "../client/calls/long_timer.ts";
 import type { Context } from "./context.ts";
 
-/** A node and how it is called. */
+/** A node's base URL and display name. */
 export interface Endpoint {
   readonly url: string;
-  /** The address, if no node knows the name. */
+  /** The member's name, or its address if the name is unknown. */
   readonly name: string;
-  /** Another address at which it answered, in case its own leads nowhere from here. */
+  /** Fallback URL at which the node responded, in case its advertised address is unreachable. */
   readonly via?: string;
 }
 
-/** What one node answered. */
+/** One node's response, or the reason why there was none. */
 export interface NodeAnswer<T> {
   readonly endpoint: Endpoint;
-  /** Present iff it answered in JSON, 200 or 503. */
+  /** The parsed JSON body of a 200 response, or of a 503 response from a health route. */
   readonly body?: T;
   readonly status: number;
   readonly error?: string;
@@ -28,13 +28,13 @@ export function urlOf(address: string, scheme = "http:"): string {
   return (/^https?:\/\//.test(address) ? address : `${scheme}//${address}`).replace(/\/+$/, "");
 }
 
-/** How nodes are asked; a {@linkcode Context} is one. */
+/** Request options. A {@linkcode Context} satisfies this interface. */
 export interface Asking {
   readonly timeoutMs: number;
   readonly token: string | undefined;
 }
 
-/** GET of `path` at one node. Never throws. */
+/** Sends a GET request to one node. Reports failures in the result and never throws. */
 export async function ask<T>(
   asking: Asking,
   endpoint: Endpoint,
@@ -78,7 +78,7 @@ async function askAt<T>(
   }
 }
 
-/** What a problem document says. */
+/** Returns a problem document's `detail` as a message suffix, or an empty string. */
 function detailOf(text: string): string {
   try {
     const { detail } = JSON.parse(text);
@@ -88,7 +88,7 @@ function detailOf(text: string): string {
   }
 }
 
-/** The same of all of `endpoints` at once, in their order. */
+/** Sends the same request to all endpoints concurrently and returns the results in order. */
 export function askAll<T>(
   asking: Asking,
   endpoints: readonly Endpoint[],
@@ -97,16 +97,14 @@ export function askAll<T>(
   return Promise.all(endpoints.map((endpoint) => ask<T>(asking, endpoint, path)));
 }
 
-/** What the node says that has followed the map furthest. */
+/** Returns the cluster view with the highest epoch. */
 export function newestOf<View extends ClusterView>(
   answers: readonly Pick<NodeAnswer<View>, "body">[],
 ): View | undefined {
   return answers.flatMap(({ body }) => body ?? []).toSorted((a, b) => b.epoch - a.epoch)[0];
 }
 
-/**
- * The nodes of --endpoints, and all members that the newest of their maps names.
- */
+/** Returns all members in the newest cluster map, plus any other nodes in `--endpoints`. */
 export async function endpointsOf(context: Context): Promise<Endpoint[]> {
   const given = context.endpoints.map((address) => ({ url: urlOf(address), name: address }));
   const asking = { token: context.token, timeoutMs: Math.min(context.timeoutMs, 2000) };

@@ -1,5 +1,5 @@
-// A line of `import` or `batch` as a document: what it names, as the cluster is to have it. Takes no member for
-// another and drops none: what it does not know is a TypeError that says so. Pure.
+// Strict parser for the NDJSON lines of `kv import` and `kv batch`. An unknown, mistyped or
+// ambiguous field is a `TypeError`, never ignored.
 
 import type { BatchOperation, Key } from "../client/mod.ts";
 import { memberText } from "../client/forms/json_slices.ts";
@@ -8,13 +8,13 @@ import { bytesOfBase64 } from "./format.ts";
 
 type Members = Readonly<Record<string, unknown>>;
 
-/** A document and the text that it was read from: numbers are exact only there. */
+/** A parsed line and its source text, which preserves the exact digits of numbers. */
 export interface LineDocument {
   readonly text: string;
   readonly members: Members;
 }
 
-/** Why a line that is no JSON document by itself is none. */
+/** Returns advice for common mistakes that make a line invalid JSON, or an empty string. */
 function hintOf(text: string): string {
   if (/^\s*[[\]]|^\s*\{.*\}\s*,\s*$/.test(text)) {
     return "each line is one document, without a list around them: jq -c '.[]' FILE makes such lines";
@@ -26,7 +26,7 @@ function hintOf(text: string): string {
   return "";
 }
 
-/** Throws TypeError. */
+/** Parses a line as a JSON object. Throws `TypeError`. */
 export function parseDocument(text: string): LineDocument {
   let members: unknown;
   let reason = "";
@@ -42,7 +42,7 @@ export function parseDocument(text: string): LineDocument {
   throw new TypeError(`it is no JSON document: ${hint}`);
 }
 
-/** Throws TypeError for a member that is not among `known`. */
+/** Throws `TypeError` if the line has a field that is not in `known`. */
 export function assertKnown({ members }: LineDocument, known: readonly string[]): void {
   const unknown = Object.keys(members).find((name) => !known.includes(name));
   if (unknown === undefined) return;
@@ -51,7 +51,7 @@ export function assertKnown({ members }: LineDocument, known: readonly string[])
   );
 }
 
-/** A member of a type; undefined if it is absent or null. Throws TypeError. */
+/** Returns a field, or undefined if it is absent or null. Throws `TypeError` on a wrong type. */
 function memberOf<T extends "string" | "number">(
   { members }: LineDocument,
   name: string,
@@ -65,7 +65,7 @@ function memberOf<T extends "string" | "number">(
   throw new TypeError(`${name} takes ${what}: got ${JSON.stringify(value)}`);
 }
 
-/** The key. Throws TypeError. */
+/** Parses `key` or `key64`. Throws `TypeError`. */
 export function keyOf(document: LineDocument): Key {
   const key = memberOf(document, "key", "string");
   const key64 = memberOf(document, "key64", "string");
@@ -75,7 +75,7 @@ export function keyOf(document: LineDocument): Key {
   return key ?? bytesOfBase64(key64!);
 }
 
-/** `ttl` in seconds or `ttlMs`, in milliseconds; undefined if the key is not to expire. Throws TypeError. */
+/** Parses `ttl` (seconds) or `ttlMs` into milliseconds, if present. Throws `TypeError`. */
 export function ttlMsOf(document: LineDocument): number | undefined {
   const ttlMs = memberOf(document, "ttlMs", "number");
   const ttl = memberOf(document, "ttl", "number");
@@ -84,7 +84,7 @@ export function ttlMsOf(document: LineDocument): number | undefined {
   return ttl * 1000;
 }
 
-/** Which of a value's parts the line holds, and whether it is not the last one; undefined: the value is whole. Throws TypeError. */
+/** Parses `part` and `more`. Returns undefined for a complete value. Throws `TypeError`. */
 export function partOf(
   { members: { part, more } }: LineDocument,
 ): { readonly part: number; readonly more: boolean } | undefined {
@@ -99,25 +99,24 @@ function revisionOf(document: LineDocument): number | undefined {
   return memberOf(document, "ifRevision", "number");
 }
 
-/** How strings under a JSON content type are meant that do not say so by `encoding`. */
+/** Interpretation of a string that has a JSON content type and no `encoding`. */
 export type JsonStrings = "text" | "value";
 
 interface LineValue {
   readonly value: string | Uint8Array;
   readonly contentType: string | undefined;
-  /** A string that was taken for the text of a number, true, false or null. */
+  /** Whether a string was read as the JSON text of a number, boolean or null. */
   readonly isGuess: boolean;
 }
 
-/** The text of a member, to the byte. */
+/** Returns the exact source text of a field's value. */
 function exact({ text }: LineDocument, name: string): string {
   return memberText(text, name)!.trim();
 }
 
 /**
- * `value`, as text, as JSON or with `encoding`, or `json`. Throws TypeError.
- *
- * @param jsonStrings `text`: as exports have always written JSON values
+ * Parses `value` or `json`, with `encoding` and `contentType`. Throws `TypeError`. Exports need
+ * `jsonStrings` to be `text`.
  */
 export function valueOf(document: LineDocument, jsonStrings: JsonStrings): LineValue {
   const { members } = document;
@@ -179,7 +178,7 @@ const OPERATION_MEMBERS: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** A line of `batch`. Throws TypeError. */
+/** Parses a line of `kv batch`. Throws `TypeError`. */
 export function batchOperationOf(text: string): BatchOperation {
   const document = parseDocument(text);
   const op = memberOf(document, "op", "string") ?? "";

@@ -1,14 +1,14 @@
-// Options that several commands share, and how their arguments are read.
+// Option definitions and argument parsers that several commands share.
 
 import { type Command, InvalidArgumentError, Option } from "commander";
 
-/** A whole number from 0. */
+/** Parses a non-negative integer. */
 export function parseCount(text: string): number {
   if (/^\d{1,15}$/.test(text)) return Number(text);
   throw new InvalidArgumentError("It takes a whole number from 0.");
 }
 
-/** A whole number from 1. */
+/** Parses a positive integer. */
 export function parsePositive(text: string): number {
   const count = parseCount(text);
   if (count > 0) return count;
@@ -24,7 +24,7 @@ export function maxStalenessOption(): Option {
   return new Option("--max-staleness <duration>", "with stale: the answer is at most so old");
 }
 
-/** --prefix, --start, --end. */
+/** Adds `--prefix`, `--start` and `--end`. */
 export function addRangeOptions(command: Command): void {
   command.option("--prefix <prefix>", "keys that begin so")
     .option("--start <key>", "from this key on")

@@ -1,4 +1,4 @@
-// A command and all that it starts: signalled as one, and waited for as one.
+// Runs a command for `kv lock`, and signals and waits for it together with all its descendants.
 
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { constants } from "node:os";
@@ -6,7 +6,7 @@ import process from "node:process";
 import type { Signal } from "./io.ts";
 
 const LOOK_INTERVAL_MS = 50;
-/** Exit codes of shells. */
+/** Conventional shell exit codes. */
 const NOT_RUN = 126;
 const NOT_FOUND = 127;
 const ENDED_BY_SIGNAL = 128;
@@ -14,13 +14,14 @@ const ENDED_BY_SIGNAL = 128;
 export interface TreeOptions {
   readonly env: Readonly<Record<string, string>>;
   /**
-   * It gets a process group of its own, by which all of it is found. Not on a terminal, which gives its keys and signals
-   * to one group: there what a process has started is found for as long as that process lives.
+   * Whether to start a new process group, which identifies all descendants. This must be false on a
+   * terminal, which sends input and signals to one group only. Descendants are then found by parent
+   * PID, which works only while their parent is alive.
    */
   readonly isApart: boolean;
 }
 
-/** The command can't be run; `code` is what shells end with. */
+/** The command could not be started. `code` is the exit code that a shell would use. */
 export class NotRun extends Error {
   constructor(readonly code: number, message: string) {
     super(message);
@@ -30,9 +31,9 @@ export class NotRun extends Error {
 export class ProcessTree {
   readonly #root: ChildProcess;
   readonly #isApart: boolean;
-  /** What was seen of it so far. */
+  /** PIDs of all processes seen in the tree so far. */
   readonly #known = new Set<number>();
-  /** The root's exit code, as shells have it. */
+  /** The root's exit code, or 128 plus the number of the signal that killed it. */
   readonly #exit: Promise<number>;
 
   constructor(command: string, args: readonly string[], { env, isApart }: TreeOptions) {
@@ -58,21 +59,24 @@ export class ProcessTree {
     else for (const member of this.#members() ?? [pid]) send(member, signal);
   }
 
-  /** Resolves with the command's exit code once nothing of the tree is left. Rejects with {@linkcode NotRun}. */
+  /** Returns the exit code once the whole tree has exited. Rejects with {@linkcode NotRun}. */
   async ended(): Promise<number> {
     const code = await this.#exit;
     while (this.#isThere()) await new Promise((resolve) => setTimeout(resolve, LOOK_INTERVAL_MS));
     return code;
   }
 
-  /** Call it when the root has ended. */
+  /** Reports whether any descendant is still running after the root has exited. */
   #isThere(): boolean {
     if (this.#isApart && !send(-this.#root.pid!, 0)) return false;
     const members = this.#members();
     return members === undefined ? this.#isApart : members.length > 0;
   }
 
-  /** Those that live: where nothing collects what has ended, its group lasts for ever. Undefined without `ps`. */
+  /**
+   * Returns the tree's live PIDs, or undefined without `ps`. Zombies are excluded, because they
+   * keep a process group alive indefinitely if nothing reaps them.
+   */
   #members(): number[] | undefined {
     const { stdout } = spawnSync("ps", ["-A", "-o", "pid=,ppid=,pgid=,stat="], {
       encoding: "utf8",
@@ -92,7 +96,7 @@ export class ProcessTree {
   }
 }
 
-/** False if there is no such process, or group if `pid` is negative. */
+/** Signals a process, or a group if `pid` is negative. Returns false on failure. */
 function send(pid: number, signal: Signal | "SIGKILL" | 0): boolean {
   try {
     return process.kill(pid, signal);

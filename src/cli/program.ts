@@ -1,4 +1,5 @@
-// The command line as a whole: its options, its commands, how it is run and how it ends.
+// Assembles the `kv` command tree and its global options, runs a command line, and converts errors
+// to exit codes.
 
 import { Command, CommanderError, Option } from "commander";
 import { addBackupCommands } from "./commands/backup.ts";
@@ -30,7 +31,7 @@ Begin with
 PONTOON_ENDPOINTS names the cluster for every command; one node of it is enough. "kv COMMAND --help" tells
 more about each. In this repository kv is: deno task kv`;
 
-/** The program, ready to parse. */
+/** Builds the commander program with all commands registered. */
 export function createProgram(io: Io): Command {
   const program = new Command("kv");
   const run: Run = (action) => async (...parameters) => {
@@ -76,7 +77,7 @@ export function createProgram(io: Io): Command {
   return program;
 }
 
-/** Subcommands inherit neither output nor exit behaviour once they exist. */
+/** Configures output recursively, because existing subcommands do not inherit these settings. */
 function setOutput(command: Command, io: Io): void {
   command.exitOverride().configureOutput({
     writeOut: (text) => io.out.write(text),
@@ -87,17 +88,17 @@ function setOutput(command: Command, io: Io): void {
   for (const child of command.commands) setOutput(child, io);
 }
 
-/** Words of the command line `kv lock NAME` that come before the other program's own. */
+/** Number of positional arguments (`lock NAME`) before the child command. */
 const BEFORE_COMMAND = 2;
 
-/** The same arguments with `--` before the command that `lock` runs: the options after it are that command's. */
+/** Inserts `--` before the child command of `kv lock`, so that later options go to the child. */
 function withCommandApart(program: Command, args: readonly string[]): string[] {
   const lock = program.commands.find((command) => command.name() === "lock")!;
   const options = [...program.options, ...lock.options];
   const takesNext = (word: string): boolean => {
     const option = options.find(({ short, long }) => word === short || word === long);
     if (option !== undefined || word.startsWith("--")) return option?.required === true;
-    // Short options may stand together, as in -vo json.
+    // Short options can be combined, as in `-vo json`.
     const first = options.find(({ short }) => short === word.slice(0, 2));
     return first !== undefined && !first.required && takesNext(`-${word.slice(2)}`);
   };
@@ -119,7 +120,7 @@ export async function runCommandLine(args: readonly string[], io: Io): Promise<n
     return EXIT.ok;
   } catch (error) {
     if (error instanceof CommanderError) {
-      // Help that was asked for is no error; the parser has said everything else itself.
+      // Requested help is not an error. In other cases commander has already printed a message.
       return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
     }
     const message = messageOf(error);

@@ -1,5 +1,5 @@
-// One line on standard error that is redrawn in place while a command works: a bar, a count, a rate, the
-// time left. Without a terminal there is only a last line.
+// Progress bar on standard error with a count, a rate and the estimated time left. Without a
+// terminal, only the final summary is printed.
 
 import { durationText, fitted, grouped } from "./format.ts";
 import type { Output } from "./io.ts";
@@ -16,14 +16,14 @@ export class Progress {
   #count = 0;
   #done = 0;
 
-  /** @param total what `done` goes up to; undefined if that is unknown */
+  /** `total` is the final value of `done` in `update`, or undefined if it is unknown. */
   constructor(output: Output, verb: string, total: number | undefined) {
     this.#output = output;
     this.#verb = verb;
     this.#total = total;
   }
 
-  /** @param count keys so far @param done how much of the total */
+  /** Records that `count` keys have been processed, which amounts to `done` out of the total. */
   update(count: number, done = count): void {
     this.#count = count;
     this.#done = done;
@@ -33,12 +33,12 @@ export class Progress {
     this.#output.write(`\r\x1b[2K${fitted(this.#line(nowMs), this.#output.columns() - 1)}`);
   }
 
-  /** Takes the line away, for something else to be printed, or at the end. */
+  /** Erases the bar so that other output can be printed. */
   clear(): void {
     if (this.#output.isTerminal) this.#output.write("\r\x1b[2K");
   }
 
-  /** The last word. */
+  /** Replaces the bar with a summary line. */
   finish(): void {
     this.clear();
     const elapsedMs = performance.now() - this.#startedMs;

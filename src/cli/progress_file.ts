@@ -1,5 +1,4 @@
-// Where a long command was cut off, in a file beside the one that it reads or writes. Names one of its states
-// whatever happens.
+// JSON checkpoint files that let long-running commands resume after an interruption.
 
 import { EXIT, Exit } from "./exit.ts";
 
@@ -12,14 +11,14 @@ export function readState<T>(file: string): T | undefined {
   }
 }
 
-/** What an earlier command left behind. Throws Exit if that was nothing. */
+/** Reads the checkpoint of an earlier run. Throws `Exit` if there is none. */
 export function stateToResume<T>(file: string): T {
   const state = readState<T>(file);
   if (state !== undefined) return state;
   throw new Exit(EXIT.error, `There is nothing to resume: ${file} does not exist`);
 }
 
-/** Takes the place of the old state at once, so that a crash leaves one of the two. */
+/** Replaces the checkpoint by renaming, so a process crash leaves the old or the new state. */
 export function writeState(file: string, state: unknown): void {
   Deno.writeTextFileSync(`${file}.tmp`, JSON.stringify(state));
   Deno.renameSync(`${file}.tmp`, file);

@@ -1,18 +1,18 @@
-// What `top` shows, from one look at all nodes to the next. Pure: looks in, lines out.
+// Pure functions that compute statistics from consecutive cluster samples and render `kv top`.
 
 import type { ClusterView } from "../client/mod.ts";
 import { durationText, fitted, grouped, tableLines } from "./format.ts";
 import { newestOf, type NodeAnswer } from "./nodes.ts";
 
-/** One look at the cluster. */
+/** One sample of all nodes. */
 export interface Look {
   readonly atMs: number;
   readonly nodes: readonly NodeAnswer<ClusterView>[];
-  /** What a linearizable read took; undefined if it failed. */
+  /** Latency of a linearizable read, or undefined if it failed. */
   readonly readMs: number | undefined;
 }
 
-/** Figures of one partition between two looks. */
+/** Statistics of one partition between two samples. */
 interface PartitionFigures {
   readonly partition: number;
   readonly leader: string;
@@ -23,7 +23,7 @@ interface PartitionFigures {
   readonly health: string;
 }
 
-/** Figures of one node between two looks. */
+/** Statistics of one node between two samples. */
 interface NodeFigures {
   readonly name: string;
   readonly url: string;
@@ -43,7 +43,7 @@ export interface Figures {
   readonly readMs: number | undefined;
 }
 
-/** Looks that the curves go back. */
+/** Maximum number of samples in a sparkline. */
 export const HISTORY_MAX = 60;
 const BARS = "▁▂▃▄▅▆▇█";
 
@@ -51,7 +51,7 @@ function viewsOf(look: Look): ClusterView[] {
   return look.nodes.flatMap(({ body }) => body ?? []);
 }
 
-/** The highest commit index that any node knows of a partition. */
+/** Returns the highest commit index that any node reports for a partition. */
 function commitOf(views: readonly ClusterView[], partition: number): number {
   let commitIndex = 0;
   for (const view of views) {
@@ -62,7 +62,7 @@ function commitOf(views: readonly ClusterView[], partition: number): number {
   return commitIndex;
 }
 
-/** What happened between two looks; `before` is undefined at the first. */
+/** Computes the statistics between two samples. `before` is undefined for the first sample. */
 export function figuresOf(before: Look | undefined, now: Look): Figures {
   const views = viewsOf(now);
   const newest = newestOf(now.nodes);
@@ -70,7 +70,7 @@ export function figuresOf(before: Look | undefined, now: Look): Figures {
   const seconds = before === undefined ? 0 : (now.atMs - before.atMs) / 1000;
   const names = new Map((newest?.members ?? []).map(({ nodeId, name }) => [nodeId, name]));
   const partitions = (newest?.routing ?? []).map(({ partition }): PartitionFigures => {
-    // Of those that know a leader, the one with the highest term is right.
+    // Among the replicas that know a leader, trust the one with the highest term.
     const seen = views.flatMap((view) =>
       view.partitions.filter((one) => one.partition === partition)
     )
@@ -117,7 +117,7 @@ export function figuresOf(before: Look | undefined, now: Look): Figures {
   };
 }
 
-/** A curve of one character a value, the highest of them at the top. */
+/** Renders a sparkline with one character per value, scaled to the maximum. */
 function curve(values: readonly number[]): string {
   const highest = Math.max(...values, 0);
   return values.map((value) =>
@@ -127,7 +127,7 @@ function curve(values: readonly number[]): string {
   ).join("");
 }
 
-/** The value below which `share` of `values` lie. */
+/** Returns the nearest-rank quantile for `share` between 0 and 1. */
 function quantile(values: readonly number[], share: number): number {
   const sorted = values.toSorted((a, b) => a - b);
   return sorted[Math.min(sorted.length - 1, Math.ceil(sorted.length * share) - 1)] ?? NaN;
@@ -146,7 +146,7 @@ const RED = "31";
 const GREEN = "32";
 const YELLOW = "33";
 
-/** The screen's lines, no more than fit. @param history figures, oldest first, the last are shown */
+/** Renders the lines that fit on the screen. `history` is ordered oldest first. */
 export function screenLines(history: readonly Figures[], options: ScreenOptions): string[] {
   const { columns, rows, colour } = options;
   const paint = (code: string, text: string) => colour ? `\x1b[${code}m${text}\x1b[0m` : text;
@@ -219,7 +219,7 @@ function nodeLines(figures: Figures, columns: number, paint: Paint): string[] {
   ];
 }
 
-/** Those with trouble first, then the busiest. */
+/** Renders the partition table, sorted with unhealthy partitions first and then by throughput. */
 function partitionLines(figures: Figures, columns: number, paint: Paint): string[] {
   const sorted = figures.partitions.toSorted((a, b) =>
     Number(a.health === "ok") - Number(b.health === "ok") ||
@@ -246,7 +246,7 @@ function partitionLines(figures: Figures, columns: number, paint: Paint): string
   ];
 }
 
-/** One line for those without a terminal. */
+/** Formats a sample as one line, for output that is not a terminal. */
 export function plainLine(figures: Figures): string {
   const down = figures.nodes.filter(({ up }) => !up).map(({ name }) => name);
   const leads = figures.nodes.map(({ name, leads }) => `${name}:${leads}`).join(" ");

@@ -1,4 +1,4 @@
-// Blocks, their payloads and documents: what is written is read back, and what is damaged is refused.
+// Tests that backup blocks, payloads and metadata round-trip, and that corruption is rejected.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import {
@@ -66,7 +66,7 @@ Deno.test("every flipped bit of a block is noticed, and named by block and byte"
     let found = 0;
     try {
       while (reader.next() !== undefined) found++;
-      // A length that grew leaves a block that never becomes whole.
+      // If the flipped bit increased the length, the block never completes.
       assert(reader.pendingBytes > 0 && found < 2, `bit ${bit} went unnoticed`);
     } catch (error) {
       assert(error instanceof CodecError);

@@ -1,5 +1,5 @@
-// kv backup, verify and restore against fake nodes on loopback: what is carried over, what interruptions and
-// damage do, and which moment a restore gives.
+// Tests `kv backup`, `kv verify` and `kv restore` against fake nodes on loopback: fidelity,
+// interruptions, corruption and point-in-time restore.
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { createHash } from "node:crypto";
@@ -14,7 +14,7 @@ import { randomFrom } from "./support.ts";
 
 const TTL_MS = 3_600_000;
 
-/** Runs a command line against a cluster; output as JSON. */
+/** Runs a command against a cluster and parses its JSON output. */
 async function kv(cluster: LoopbackCluster, ...args: string[]) {
   const { code, out, err } = await runCommand([...args, "-o", "json", "-e", cluster.url]);
   return {
@@ -51,7 +51,7 @@ async function remove(cluster: LoopbackCluster, key: string): Promise<void> {
   assertEquals(response.status, 200, await response.text());
 }
 
-/** Some MB of keys in both partitions, bytes of every kind among them. */
+/** Writes `count` keys of 1.5 kB across both partitions, plus some unusual keys and values. */
 async function fill(cluster: LoopbackCluster, count: number): Promise<void> {
   const value = "x".repeat(1500);
   for (let i = 0; i < count; i += 100) {
@@ -151,7 +151,7 @@ Deno.test("a copy that its node has forgotten is made anew, and the old part doe
   let cuts = 1;
   source.cut = (path) => {
     if (!path.includes(`${PARTITION}/copy`) || cuts-- <= 0) return undefined;
-    // While the client waits to try again.
+    // Restart the node during the client's backoff.
     setTimeout(() => source.restart(), 50);
     return 150_000;
   };
@@ -175,7 +175,7 @@ Deno.test("a file cut off anywhere is finished by --resume, and refused until th
   const cuts = Array.from({ length: 8 }, () => Math.floor(random() * whole.length));
   for (const length of [0, 30, trailerBytes, whole.length - 1, ...cuts]) {
     Deno.writeFileSync(file, whole.subarray(0, length));
-    // What a crash leaves where nothing was written yet.
+    // A crash can leave zeros where data had not been written yet.
     if (length % 2 === 1) Deno.writeFileSync(file, new Uint8Array(500), { append: true });
     assertEquals((await kv(source, "verify", file)).code, 1, `cut at ${length}`);
     assertEquals((await kv(target, "restore", file)).code, 1, `cut at ${length}`);
@@ -217,7 +217,7 @@ Deno.test("damage is found, with the first bad block, and nothing is restored", 
   assertEquals((await kv(source, "verify", folder.file("none"))).code, 1);
 });
 
-/** Calls back when `--follow` has begun, and ends it. */
+/** Starts `kv backup --follow`, runs `work` once it records changes, and then interrupts it. */
 async function followed(
   cluster: LoopbackCluster,
   file: string,
@@ -253,7 +253,7 @@ async function followed(
   return code;
 }
 
-/** Waits until a file has as many changes of the first partition. */
+/** Waits until the file holds `count` changes of the first partition. */
 async function recorded(file: string, count: number): Promise<void> {
   const deadlineMs = performance.now() + 30_000;
   while ((scanBackup(file).state.partitions.get(PARTITION)?.changes ?? 0) < count) {
@@ -379,7 +379,7 @@ Deno.test("a cluster that can't tell a moment is backed up all the same, and bot
   assertEquals(seen(target), seen(source));
 });
 
-/** Adds items to a long value, or replaces what the key holds. */
+/** Adds items to a collection, creating it if necessary. */
 async function addItems(cluster: LoopbackCluster, key: string, kind: string, items: unknown) {
   const url = `http://${cluster.url}/key/${key}`;
   const held = await fetch(`${url}?limit=1`);
@@ -395,7 +395,7 @@ async function addItems(cluster: LoopbackCluster, key: string, kind: string, ite
   assert(response.ok, await response.text());
 }
 
-/** What keys hold, structures as documents. */
+/** Returns all values by key, with collections as JSON text. */
 function documents(cluster: LoopbackCluster): Record<string, unknown> {
   const found = [...cluster.node.stores.values()].flatMap((store) =>
     [...store.scan("", undefined)].map(({ key }) => [key, store.read(key)?.value])
@@ -460,7 +460,7 @@ Deno.test("changes that the cluster no longer keeps end a partition's changes, n
   await using source = new LoopbackCluster("source");
   await using target = new LoopbackCluster("target");
   await fill(source, 100);
-  // The answer to the first look at any partition's changes.
+  // Fail the first poll for changes, whichever partition it is for.
   source.node.nextEventsFailure = {
     ok: false,
     code: "history-gone",
@@ -486,7 +486,7 @@ Deno.test("a restore that was cut off goes on, into the same cluster only", asyn
   const file = folder.file("a.kvb");
   await good(source, "backup", file);
   const restored = () => JSON.parse(Deno.readTextFileSync(`${file}.restored`));
-  // One request carries many calls: its answer ends in the middle, and once something is restored there is no other.
+  // Truncate the batched responses, and reject all batches once some keys have been restored.
   target.cut = (path) => path !== "/calls" ? undefined : restored().count > 0 ? "refuse" : 20_000;
   const cutOff = await kv(target, "restore", file);
   assert(cutOff.code !== 0 && cutOff.err.includes("go on with --resume"), cutOff.err);

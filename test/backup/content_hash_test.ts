@@ -1,4 +1,4 @@
-// The content hash: equal for equal contents however they are spread and ordered, different for any difference.
+// Tests that the content hash ignores order and partitioning but detects visible differences.
 
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { zstdCompressSync } from "node:zlib";

@@ -1,10 +1,11 @@
-// kv export of a cluster that is written to: all as of one moment, and what is said where that can't be.
+// Tests that `kv export` reads a consistent snapshot under concurrent writes, and warns if it
+// cannot.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { run } from "../cli/terminal.ts";
 import { Folder, LoopbackCluster } from "./loopback_cluster.ts";
 
-/** More than a page of the export has. */
+/** Enough keys to need more than one export page. */
 const KEYS = 2500;
 
 async function filled(): Promise<LoopbackCluster> {
@@ -30,7 +31,7 @@ async function put(cluster: LoopbackCluster, operations: unknown[]): Promise<voi
   assertEquals(response.status, 200);
 }
 
-/** Has `act` done when the page after the first one is asked for. */
+/** Calls `act` when the second page of each snapshot is requested. */
 function beforeSecondPage(cluster: LoopbackCluster, act: () => void): void {
   const { node } = cluster;
   const read = node.scanPages.bind(node);

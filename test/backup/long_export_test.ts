@@ -1,4 +1,5 @@
-// kv export, import and scan of structures that are longer than a value may be, against fake nodes on loopback.
+// Tests `kv export`, `kv import`, `kv scan` and `kv get` on collections that exceed the value size
+// limit, against fake nodes on loopback.
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { run } from "../cli/terminal.ts";
@@ -13,7 +14,7 @@ async function kv(cluster: LoopbackCluster, ...args: string[]) {
 
 const TEXT = "x".repeat(200);
 
-/** Adds members 0 to 6999 and what stands beside them. */
+/** Creates a hash, a list and a sorted set with 7,000 items each. */
 async function fill(cluster: LoopbackCluster): Promise<void> {
   const numbers = Array.from({ length: 7000 }, (_, i) => i);
   const structures = {
@@ -38,7 +39,7 @@ async function fill(cluster: LoopbackCluster): Promise<void> {
   }
 }
 
-/** Items of each key, one after the other. */
+/** Returns the stored items of each collection, in order. */
 function itemsOf(cluster: LoopbackCluster): Record<string, string[]> {
   const store = cluster.node.stores.get(PARTITION)!;
   return Object.fromEntries(["hash", "list", "zset"].map((key) => {
@@ -70,12 +71,12 @@ Deno.test("long structures are exported and imported in parts, and go on where t
   assertMatch((await kv(target, "import", file)).err, /imported 4 keys/);
   assertEquals(itemsOf(target), expected);
   assertEquals(target.node.store.get("hash")?.expiresAtMs !== undefined, true);
-  // Twice changes nothing, and what is there stays if asked.
+  // A repeated import is idempotent, and `--if-absent` skips existing keys.
   await kv(target, "import", file);
   assertEquals(itemsOf(target), expected);
   assertMatch((await kv(target, "import", "--if-absent", file)).err, /4 keys were there already/);
 
-  // Cut off within a list: half of it is there.
+  // Interrupt the import in the middle of the list.
   await using other = new LoopbackCluster("other");
   const cut = parts.indexOf(2, parts.indexOf(2) + 1) + 1;
   const whole = Deno.readTextFileSync(file);

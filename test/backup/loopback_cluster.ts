@@ -1,5 +1,5 @@
-// A cluster of one fake node behind a real socket: the whole HTTP API over the real state machine, whose
-// answers a test may break off.
+// Test fixture: a single fake node that serves the real HTTP API and state machine on a loopback
+// socket. Tests can truncate its responses or reject requests.
 
 import { createApp } from "../../src/http/app.ts";
 import { problem } from "../../src/http/problem.ts";
@@ -26,8 +26,8 @@ class LoopbackNode extends FakeNode {
       members: [{ ...member, http: this.http }],
       routing: this.partitions.map((partition, i) => ({
         partition,
-        // The fake node tells partitions apart by the beginning of a key, which no map can say: by this one
-        // all keys are of the first, whose session writes what is of the other too.
+        // The fake node partitions by key prefix, which hash slots cannot express. The map gives
+        // all slots to the first partition, whose session is then used for every write.
         slots: i === 0 ? [[0, 16384] as const] : [],
         replicas,
         leader: member.nodeId,
@@ -36,12 +36,12 @@ class LoopbackNode extends FakeNode {
   }
 }
 
-/** Ends the body of an answer after this many bytes, or refuses the request; undefined lets it pass. */
+/** Returns the byte limit for a response, "refuse" to reject the request, or undefined. */
 export type Cut = (path: string) => number | "refuse" | undefined;
 
 export class LoopbackCluster implements AsyncDisposable {
   readonly node: LoopbackNode;
-  /** Paths with their queries, as they were asked for. */
+  /** Paths and query strings of all requests received. */
   readonly asked: string[] = [];
   cut: Cut = () => undefined;
   readonly #server: Deno.HttpServer<Deno.NetAddr>;
@@ -73,7 +73,7 @@ export class LoopbackCluster implements AsyncDisposable {
     });
   }
 
-  /** Forgets what a process has in memory, the copies it keeps. */
+  /** Simulates a process restart, which discards the frozen states of dumps. */
   restart(): void {
     for (const listener of [...this.node.stopListeners]) listener();
     this.#app = this.#createApp();
@@ -112,7 +112,7 @@ export class LoopbackCluster implements AsyncDisposable {
   }
 }
 
-/** All that a client can see of a cluster, but revisions. */
+/** Returns the cluster's client-visible contents, excluding revisions. */
 export function seen(cluster: LoopbackCluster): Map<string, unknown> {
   const records = [...cluster.node.stores.values()].flatMap((store) =>
     [...store.scan("", undefined)]
@@ -124,7 +124,7 @@ export function seen(cluster: LoopbackCluster): Map<string, unknown> {
   return new Map(records.sort(([a], [b]) => a < b ? -1 : 1));
 }
 
-/** A temporary folder, gone with its scope. */
+/** A temporary directory that is removed on disposal. */
 export class Folder implements Disposable {
   readonly path = Deno.makeTempDirSync({ prefix: "pontoon-backup-" });
   file(name: string): string {

@@ -1,4 +1,5 @@
-// The commands that are about several nodes, against three: hashes, leaderships, a member more, a node less.
+// Tests the admin commands on a three-node cluster: hashes, leadership transfer, membership changes
+// and the loss of a node.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
@@ -35,7 +36,7 @@ Deno.test("the commands about nodes work on a cluster that changes", async () =>
   cluster.join("n4", cluster.nodes[1]);
   const names = async () => (await json("member", "list")).map(({ name }) => name).sort().join();
   await until("n4 is a member", TIMEOUT_MS, async () => await names() === "n1,n2,n3,n4");
-  // 4, a conflict, as long as the plan can't do without it.
+  // The command exits with 4 (conflict) while the placement plan still needs the node.
   await until(
     "the removal is accepted",
     TIMEOUT_MS,

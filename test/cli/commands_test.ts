@@ -1,4 +1,4 @@
-// Every command against a real node: what it prints, how it ends.
+// Tests the output and exit codes of the CLI's commands against a real node.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { TestCluster } from "../support/cluster.ts";
@@ -60,7 +60,7 @@ Deno.test("exit codes tell apart what happened", async () => {
 });
 
 Deno.test("a write that nobody answers has an unknown outcome: exit code 6", async () => {
-  // A node that gives the map and then swallows every write.
+  // This fake node serves the cluster map and fails every other request with 500.
   const controller = new AbortController();
   const server = Deno.serve(
     { hostname: "127.0.0.1", port: 0, signal: controller.signal, onListen: () => {} },
@@ -181,7 +181,7 @@ Deno.test("export and import go on where they were cut off", async () => {
     const whole = `${dir}/whole`;
     assertEquals((await kv(["export", "--prefix", "r/", whole])).code, 0);
     assertEquals((await kv(["export", "--prefix", "r/", "--resume", whole])).code, 1);
-    // As a crash after the first page leaves it: some lines more than the state says, the last one torn.
+    // Simulate a crash after the first page: the file runs past the checkpoint and ends mid-line.
     const file = `${dir}/part`;
     const lines = Deno.readTextFileSync(whole).split("\n");
     const page = `${lines.slice(0, 2000).join("\n")}\n`;

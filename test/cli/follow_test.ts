@@ -1,4 +1,4 @@
-// `follow`: a living cluster moves into another one of another shape, and says what is not there yet.
+// Tests `kv follow`: live migration between clusters with different partition counts.
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { readState } from "../../src/cli/progress_file.ts";
@@ -24,7 +24,7 @@ Deno.test("follow fills a new cluster, takes later changes along, and hands over
   await source.set("short-lived", "x", { ttlMs: 60_000 });
 
   assertEquals((await follow("--finish")).code, 1);
-  // Ctrl-C once it follows.
+  // Interrupt once the initial copy has been checkpointed.
   const followed = await run(["follow", from, to, "--state", state], {
     onStart: (send) => {
       const timer = setInterval(() => {
@@ -40,7 +40,7 @@ Deno.test("follow fills a new cluster, takes later changes along, and hands over
   await source.delete("k7");
   await source.set("k8", "changed");
   await source.set("later", 1);
-  // They look alike on a terminal.
+  // These two keys are distinct but print identically.
   await source.set("a\n", "a break");
   await source.set("a\\n", "no break");
   const end = await follow("--finish");
@@ -54,7 +54,7 @@ Deno.test("follow fills a new cluster, takes later changes along, and hands over
   assertEquals((await target.get("bytes")).value, new Uint8Array([0, 255]));
   const { ttlMs = 0 } = await target.get("short-lived") as { ttlMs?: number };
   assertEquals(ttlMs > 30_000 && ttlMs <= 60_000, true);
-  // Once handed over it does not begin again by mistake.
+  // An accidental rerun after the cutover must not overwrite the new cluster.
   const again = await follow();
   assertEquals(again.code, 4);
   assertMatch(again.err, /holds keys already/);

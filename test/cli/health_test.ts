@@ -1,14 +1,14 @@
-// `endpoint health` against a scripted node: ready, with room or without.
+// Tests `kv endpoint health` against a scripted node.
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { run } from "./terminal.ts";
 
-/** What the command makes of a node that answers `health`. */
+/** Runs the command against a node whose readiness route returns `health`. */
 async function healthOf(health: Record<string, unknown>, status = 200, ...options: string[]) {
   const server = Deno.serve(
     { hostname: "127.0.0.1", port: 0, onListen: () => {} },
     async (request) => {
-      // Longer than a timer takes that was given too much.
+      // Outlast an overflowed timer, which would fire almost immediately.
       await new Promise((resolve) => setTimeout(resolve, 20));
       const { pathname } = new URL(request.url);
       if (pathname === "/health/ready") return Response.json(health, { status });

@@ -1,5 +1,5 @@
-// `import` reads what people's programs make of an export, and says why where it can't: nothing is taken for
-// something else, nothing is dropped.
+// Tests that `kv import` accepts hand-written and re-encoded input, and rejects invalid lines with
+// a reason instead of misreading or dropping them.
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { TestCluster } from "../support/cluster.ts";
@@ -84,7 +84,7 @@ Deno.test("a string under a JSON type: as exports have it, and told; or itself, 
   assertEquals((await get("s")).value, 123);
   assertEquals((await kv(["import", "--json-strings", "value"], { stdin })).code, 0);
   assertEquals((await get("s")).value, "123");
-  // An export of the released version: there it is no guess.
+  // The end line identifies an export of a released version, so there is no warning.
   const exported = await kv(["import"], { stdin: `${stdin}{"done":true,"count":1}\n` });
   assertMatch(exported.err, /^imported 1 keys[^\n]*\n$/);
 });

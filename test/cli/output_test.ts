@@ -1,4 +1,4 @@
-// Output that can't be written is an error that the exit code tells; a reader that has gone is none.
+// Tests the CLI's output on full disks, closed and non-blocking pipes, and terminals.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { TestCluster } from "../support/cluster.ts";
@@ -19,7 +19,7 @@ const lines = Array.from(
 );
 await run(["import"], { env, stdin: lines.join("\n") });
 
-/** `script` in bash, in which kv is the command line as a process of its own. */
+/** Runs a bash script in which `kv` starts the CLI as a separate process. */
 async function shell(script: string): Promise<{ code: number; out: string; err: string }> {
   const kv = `kv() { '${Deno.execPath()}' run --quiet -A '${MAIN}' "$@"; }`;
   const { code, stdout, stderr } = await new Deno.Command("bash", {
@@ -58,7 +58,7 @@ Deno.test({
   name: "a pipe that does not block gets everything, however slow its reader",
   ignore: Deno.build.os !== "linux",
   fn: async () => {
-    // The shell reads its first line byte by byte: the pipe is full long before that.
+    // The shell reads the first line byte by byte, so the pipe fills up.
     const { code, out } = await shell(
       "kv() { perl -MFcntl -e 'fcntl(STDOUT, F_SETFL, fcntl(STDOUT, F_GETFL, 0) | O_NONBLOCK); exec @ARGV' " +
         `'${Deno.execPath()}' run --quiet -A '${MAIN}' "$@"; }; ` +

@@ -1,4 +1,4 @@
-// `kv recover` after two of three nodes are gone for good: what the third holds, in a new cluster.
+// Tests `kv recover` after the permanent loss of two of three nodes.
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";

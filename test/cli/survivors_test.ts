@@ -1,11 +1,11 @@
-// `kv recover` with several survivors of five, which are scripted: whose replica is taken, and what is said to be lost.
+// Tests replica selection in `kv recover`, with two scripted survivors of a five-node cluster.
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { copyBlocks, encodeBlock } from "../../src/backup/mod.ts";
 import { encodeEnvelope, Store } from "../../src/store/mod.ts";
 import { run } from "./terminal.ts";
 
-/** Nothing listens there. */
+/** An address with no listener. */
 const NOWHERE = "127.0.0.1:1";
 const NAMES = ["n1", "n2", "n3", "n4", "n5"];
 
@@ -16,7 +16,7 @@ interface Held {
   readonly leads?: boolean;
 }
 
-/** A node that holds these partitions' replicas, each with one key that tells whose it is. */
+/** Starts a fake node with the given replicas. Each holds one key, the node's name. */
 function survivor(name: string, held: Readonly<Record<number, Held>>, addresses: string[]) {
   const asked: string[] = [];
   const server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen: () => {} }, (request) => {
@@ -62,7 +62,7 @@ Deno.test("of each partition the replica is taken that Raft would elect, and los
     4: { term: 2, index: 5, leads: true, health: "ok" },
   }, addresses);
   const second = survivor("n2", {
-    // A longer log of an earlier term holds what was never committed.
+    // The log is longer but has an older term, so its extra entries were never committed.
     1: { term: 2, index: 50 },
     2: { term: 4, index: 21 },
     4: { term: 2, index: 5, health: "ok" },

@@ -1,4 +1,4 @@
-// A terminal, or a pair of pipes, for the command line under test: what is typed, what is shown.
+// Runs the CLI in-process with fake standard streams and signals, and captures its output.
 
 import type { Io, Output, Signal } from "../../src/cli/io.ts";
 import { runCommandLine } from "../../src/cli/program.ts";
@@ -6,11 +6,11 @@ import { runCommandLine } from "../../src/cli/program.ts";
 export interface RunInit {
   readonly stdin?: string | Uint8Array<ArrayBuffer>;
   readonly env?: Readonly<Record<string, string>>;
-  /** Output goes to a terminal of 100 x 30. */
+  /** Whether to simulate a terminal of 100 columns and 30 rows. */
   readonly terminal?: boolean;
-  /** Called with each piece of standard output; returning true is Ctrl-C. */
+  /** Callback for each write to standard output. Returning true sends SIGINT. */
   readonly onOutput?: (text: string) => boolean;
-  /** Is given a way to send signals to the command. */
+  /** Callback that receives a function for sending signals to the command. */
   readonly onStart?: (send: (signal: Signal) => void) => void;
 }
 
@@ -38,7 +38,7 @@ function recorded(
   };
 }
 
-/** Runs one command line to its end. */
+/** Runs a command line to completion. */
 export async function run(args: readonly string[], init: RunInit = {}): Promise<RunEnd> {
   const { stdin = "", env = {}, terminal = false, onOutput, onStart } = init;
   const out: Uint8Array[] = [];

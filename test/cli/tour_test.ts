@@ -1,4 +1,4 @@
-// The manual does what it says: the SDK page's program and the command line page's lines run as they stand there.
+// Runs the example program in the SDK's README and the example commands in the CLI's README.
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { TestCluster } from "../support/cluster.ts";
@@ -7,7 +7,7 @@ import { run } from "./terminal.ts";
 const ROOT = new URL("../../", import.meta.url);
 const SDK_PAGE = Deno.readTextFileSync(new URL("src/client/README.md", ROOT));
 const CLI_PAGE = Deno.readTextFileSync(new URL("src/cli/README.md", ROOT));
-/** Where the tour has its cluster. */
+/** The cluster URL that the examples use. */
 const TOUR_URL = "http://127.0.0.1:7001";
 const ONE_NODE = { nodes: 1, flags: ["--partitions", "4"] };
 
@@ -48,7 +48,7 @@ Deno.test("the tour's command lines run", async () => {
     for (const line of lines) {
       const [command, stdin] = line.split(/ <<< '(.*)'$/);
       const args = command.split(" ");
-      // It would go on for ever.
+      // `top` would otherwise run indefinitely.
       if (args[0] === "top") args.push("--count", "1", "--interval", "200ms");
       if (args[0] === "bench") args[args.indexOf("3s")] = "200ms";
       const env = { PONTOON_ENDPOINTS: cluster.nodes[0].http };

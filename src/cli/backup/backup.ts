@@ -1,6 +1,11 @@
-// `kv backup`: copies of all partitions into one file, and what changed in each from its copy on until the
-// backup ends. Owns the order of that work and how it goes on after an interruption; must never call a file
-// finished that misses a partition.
+// Implements `kv backup`: an online backup that consists of a dump and a change log per partition.
+//
+// 1. Dump each partition at one applied index. A broken stream resumes after its last key, or
+//    restarts under a new run number if the node no longer has the frozen state.
+// 2. Concurrently, poll each partition's watch history and append the changes since its dump.
+// 3. Once all dumps are complete, request a consistent cut, append the changes up to it, and then
+//    append the cut itself (invariant: consistent-cut). With `--follow` this repeats.
+// 4. Write the trailer. A file that lacks a partition never gets one, and can be resumed.
 
 import {
   BlockType,
@@ -24,29 +29,29 @@ export interface BackupOptions {
   readonly resume?: boolean;
   readonly force?: boolean;
   readonly changes: boolean;
-  /** Milliseconds, or until it is interrupted. */
+  /** How long to keep recording changes, in milliseconds, or true to record until interrupted. */
   readonly follow?: number | true;
   readonly parallel: number;
 }
 
-/** Between two looks at the changes: a history holds many times what comes in meanwhile. */
+/** Interval between polls for changes. The watch history retains far more than one interval. */
 const POLL_INTERVAL_MS = 250;
 const POLLS_AT_ONCE = 8;
-/** Between two common moments while changes are recorded: for each of them writes wait for some ms. */
+/** Minimum interval between consistent cuts. Each cut pauses writes for a few milliseconds. */
 const MOMENT_INTERVAL_MS = 1000;
-/** Attempts in a row that brought nothing. */
+/** Maximum number of consecutive attempts without progress. */
 const FAILURES_MAX = 8;
-/** What may come after Ctrl-C. */
+/** Time allowed for recording the final cut after Ctrl-C. */
 const CONCLUSION_MS_MAX = 5000;
-/** A follower may be some ms behind the moment that is to be recorded. */
+/** Wait before polling again when a follower has not yet applied the cut's index. */
 const FOLLOWER_PAUSE_MS = 20;
 const FOLLOWER_PAUSES_MAX = 100;
-/** Attempts in a row to go on with a copy before it is made anew, on another node perhaps. */
+/** Failed attempts to resume a dump before it is restarted, possibly on another node. */
 const CONTINUATIONS_MAX = 2;
 const PAUSE_MS_MIN = 200;
 const PAUSE_MS_MAX = 5000;
 
-/** The file to write to: new, or as far as it goes. Throws Exit. */
+/** Creates the backup file, or reopens it after its last valid block. Throws `Exit`. */
 function openWriter(context: Context, path: string, options: BackupOptions): BackupWriter {
   if (!options.resume) return BackupWriter.create(path, options.force ?? false);
   const size = fileSize(path);
@@ -87,7 +92,7 @@ export async function backup(
   report(context, path, writer);
 }
 
-/** The header, or that the file is of this cluster. */
+/** Writes the header of a new file, or checks that a resumed file belongs to this cluster. */
 function begin(writer: BackupWriter, map: SourceMap): void {
   if (!writer.state.isEmpty) {
     const { clusterId } = writer.state.header;
@@ -119,12 +124,12 @@ class BackupRun {
   readonly #writer: BackupWriter;
   readonly #options: BackupOptions;
   readonly #progress: Progress;
-  /** Ends the recording of changes. */
+  /** Controller that stops the change polling loop. */
   readonly #stopping = new AbortController();
   #keys: number;
-  /** Of the last common moment, by partition. */
+  /** Applied index of each partition at the last consistent cut. */
   #upTo: ReadonlyMap<number, number> = new Map();
-  /** Changes have come since. */
+  /** Whether changes have arrived since the last cut. */
   #hasNews = true;
   #nextMomentMs = 0;
   #isTold = false;
@@ -147,7 +152,7 @@ class BackupRun {
   async run(): Promise<void> {
     const { follow, changes } = this.#options;
     const following = changes ? this.#poll() : Promise.resolve();
-    // It is awaited below; until then a failure must not count as unhandled.
+    // Avoid an unhandled rejection before the promise is awaited below.
     following.catch(() => {});
     try {
       await this.#copyAll();
@@ -165,18 +170,18 @@ class BackupRun {
     }
   }
 
-  /** Until the user stops it, or for this long. */
+  /** Waits for `follow` milliseconds or until the user interrupts. */
   async #follow(follow: number | true): Promise<void> {
     this.#progress.clear();
     this.#context.note("kv: all partitions are copied; recording changes. Ctrl-C ends the backup");
     const endMs = follow === true ? Infinity : performance.now() + follow;
-    // One pause lasts some weeks at most.
+    // A single pause is capped at the timer limit of a few weeks.
     while (performance.now() < endMs && !this.#context.interrupted.aborted) {
       await this.#context.pause(endMs - performance.now());
     }
   }
 
-  // ------------------------------------------------------------------------------------------- copies
+  // Partition dumps.
 
   async #copyAll(): Promise<void> {
     const waiting = this.#writer.state.missing();
@@ -199,7 +204,7 @@ class BackupRun {
     return this.#writer.state.partitions.get(partition)?.end !== undefined;
   }
 
-  /** Copies a partition, as often as it takes while there is progress. */
+  /** Dumps a partition, retrying with backoff for as long as attempts make progress. */
   async #copy(partition: number): Promise<void> {
     let mayContinue = true;
     for (let failures = 0; !this.#isWhole(partition);) {
@@ -211,7 +216,7 @@ class BackupRun {
         if (this.#context.interrupted.aborted) throw error;
         const begunAnew = error instanceof GoneError || error instanceof CodecError;
         if (!begunAnew && !passes(error)) throw error;
-        // A node that is gone takes its copy with it.
+        // Only the original node can resume a dump, so restart if that node keeps failing.
         mayContinue = !begunAnew && failures < CONTINUATIONS_MAX;
         failures = this.#writer.sizeBytes > before ? 0 : failures + 1;
         if (failures >= FAILURES_MAX) throw error;
@@ -224,7 +229,7 @@ class BackupRun {
     this.#writer.sync();
   }
 
-  /** One stream of a partition's copy: goes on with the last one, or begins anew. */
+  /** Reads one dump stream, which either resumes the current run or starts a new one. */
   async #attempt(partition: number, mayContinue: boolean): Promise<void> {
     const { partitions } = this.#writer.state;
     const old = mayContinue ? partitions.get(partition) : undefined;
@@ -249,7 +254,7 @@ class BackupRun {
     }
   }
 
-  // ------------------------------------------------------------------------------------------ changes
+  // Change recording.
 
   async #poll(): Promise<void> {
     while (!this.#stopping.signal.aborted) {
@@ -260,16 +265,16 @@ class BackupRun {
           await this.#readToMoment();
         }
       } catch (error) {
-        // The next look finds what this one missed, while the history goes back so far.
+        // The next poll catches up, provided that the history still retains the changes.
         if (!passes(error)) throw error;
       }
       await this.#context.pause(POLL_INTERVAL_MS, this.#stopping.signal);
     }
   }
 
-  /** Everything up to a common moment: whatever was copied when, it can be restored as of then. */
+  /** Records a final consistent cut, at which all partitions can be restored together. */
   async #conclude(): Promise<void> {
-    // Ctrl-C ends the recording, and does not throw away its last second.
+    // After Ctrl-C, make one time-limited attempt so that the latest changes are kept.
     const isOver = this.#context.interrupted.aborted;
     if (isOver) this.#source.signal = AbortSignal.timeout(CONCLUSION_MS_MAX);
     for (let failures = 0;; failures++) {
@@ -285,8 +290,8 @@ class BackupRun {
   }
 
   /**
-   * Finds a moment of all partitions, and records all changes up to it, and the moment itself. Where the cluster can't
-   * tell one, or changes are missing, there is none.
+   * Requests a consistent cut, records all changes up to it, and then records the cut. No cut is
+   * recorded if the cluster cannot provide one or if a partition's changes have a gap.
    */
   async #readToMoment(): Promise<void> {
     const moment = await this.#findMoment();
@@ -320,7 +325,10 @@ class BackupRun {
     }
   }
 
-  /** Reads what has changed in all partitions; for a moment up to its indexes at least, without news too. */
+  /**
+   * Polls all partitions. With `upTo`, reads at least to those indexes and records the position
+   * even if there are no changes.
+   */
   async #readAll(upTo?: ReadonlyMap<number, number>): Promise<void> {
     const waiting = [...this.#writer.state.partitions.keys()];
     const work = async () => {
@@ -331,7 +339,7 @@ class BackupRun {
     await Promise.all(Array.from({ length: POLLS_AT_ONCE }, work));
   }
 
-  /** Reads a partition's changes on, to the end. */
+  /** Records a partition's changes until it has caught up, or has reached `upTo`. */
   async #read(partition: number, upTo: number | undefined): Promise<void> {
     const { partitions } = this.#writer.state;
     for (let pauses = 0;;) {
@@ -345,7 +353,7 @@ class BackupRun {
         if (partitions.get(partition) === state) this.#endChanges(state, error.message);
         return;
       }
-      // The copy may have begun anew meanwhile, and its changes with it.
+      // The dump may have restarted during the request, which makes these changes obsolete.
       if (partitions.get(partition) !== state) return;
       const isNews = changes.events.length > 0;
       if (isNews || upTo !== undefined) this.#appendChanges(state, changes);
@@ -355,7 +363,7 @@ class BackupRun {
       if (++pauses > FOLLOWER_PAUSES_MAX) {
         throw new Exit(EXIT.unavailable, `No node tells all changes of partition ${partition}`);
       }
-      // After Ctrl-C, too, which ends the recording and not its last second.
+      // Use the source's signal, which stays live while the final cut is recorded after Ctrl-C.
       await this.#context.pause(FOLLOWER_PAUSE_MS, this.#source.signal);
     }
   }
@@ -378,7 +386,7 @@ class BackupRun {
   }
 }
 
-/** A node or a connection that fails, as fetch tells of it: another attempt may do better. */
+/** Reports whether an error is transient: a network error, a timeout or an unavailable node. */
 function passes(error: unknown): boolean {
   return error instanceof TypeError || error instanceof DOMException ||
     error instanceof Exit && error.code === EXIT.unavailable;

@@ -1,6 +1,6 @@
-// Backup files on disk: written by appending blocks, read by scanning them. Owns the digest over the whole
-// file and what counts as its end. Nothing that was written is ever changed, but what follows the last whole
-// block may be cut off.
+// Reads and writes append-only backup files, and maintains the SHA-256 digest of the whole file.
+//
+// Blocks are never modified. Resuming a backup only truncates the bytes after the last valid block.
 
 import { createHash, type Hash } from "node:crypto";
 import { dirname } from "node:path";
@@ -21,7 +21,7 @@ import { BackupState } from "./state.ts";
 
 const READ_SIZE_BYTES = 1024 * 1024;
 
-/** Undefined if there is no such file. */
+/** Returns the file's size in bytes, or undefined if it does not exist. */
 export function fileSize(path: string): number | undefined {
   try {
     return Deno.statSync(path).size;
@@ -31,15 +31,15 @@ export function fileSize(path: string): number | undefined {
   }
 }
 
-/** A block and where the next one begins. */
+/** A block and the byte offset of its end. */
 interface ReadBlock {
   readonly block: Block;
   readonly endBytes: number;
 }
 
 /**
- * The blocks of a file from `offset` on, where block `sequence` begins. Returns how many bytes after the last
- * one make no whole block. Throws CodecError.
+ * Yields a file's blocks, starting with block `sequence` at byte `offset`. Returns the number of
+ * trailing bytes that do not form a complete block. Throws `CodecError`.
  */
 export function* readBlocks(
   path: string,
@@ -60,7 +60,10 @@ export function* readBlocks(
   }
 }
 
-/** The blocks of some types that count, in the file's order, each with the wanted moment of its partition. */
+/**
+ * Yields the blocks of the given types in file order, each with its partition's restore point.
+ * Skips the blocks of superseded runs.
+ */
 export function* blocksOf({ path, state, moments }: WantedState, ...types: readonly number[]) {
   for (const { block } of readBlocks(path)) {
     if (!types.includes(block.type) || !state.isCurrent(block)) continue;
@@ -68,20 +71,20 @@ export function* blocksOf({ path, state, moments }: WantedState, ...types: reado
   }
 }
 
-/** What a scan found. */
+/** Result of scanning a backup file. */
 interface Scan {
   readonly state: BackupState;
-  /** Every byte of the whole blocks. */
+  /** Running digest of all valid blocks. */
   readonly digest: Hash;
-  /** Up to here the file is whole and says what a backup would. */
+  /** Length of the file's valid prefix. */
   readonly endBytes: number;
-  /** Number of the block that comes next. */
+  /** Sequence number of the next block. */
   readonly sequence: number;
-  /** What is wrong after that; undefined if the file ends there. */
+  /** The problem found after the valid prefix, or undefined if the file ends there. */
   readonly damage: string | undefined;
 }
 
-/** Reads a whole file and checks everything in it. `onBlock` sees the good blocks. */
+/** Reads and validates a file up to the first damage. Calls `onBlock` for each valid block. */
 export function scanBackup(
   path: string,
   onBlock: (read: ReadBlock, state: BackupState) => void = () => {},
@@ -126,7 +129,7 @@ function take(state: BackupState, block: Block, digest: Hash, offset: number): v
   throw new CodecError(`${where}: the file's SHA-256 is ${sha256}, not ${state.trailer.sha256}`);
 }
 
-/** Appends blocks. What it was given is safe after `sync`. */
+/** Appends blocks to a backup file. They are durable only after `sync`. */
 export class BackupWriter implements Disposable {
   readonly state: BackupState;
   readonly #file: Deno.FsFile;
@@ -144,7 +147,7 @@ export class BackupWriter implements Disposable {
     this.#file.seekSync(this.#sizeBytes, Deno.SeekMode.Start);
   }
 
-  /** An empty file. Throws Exit if there is one already, unless it may be replaced. */
+  /** Creates an empty file. Throws `Exit` if the file exists, unless `force` is set. */
   static create(path: string, force: boolean): BackupWriter {
     if (!force && fileSize(path) !== undefined) {
       throw new Exit(
@@ -153,13 +156,13 @@ export class BackupWriter implements Disposable {
       );
     }
     const writer = new BackupWriter(path, undefined);
-    // A file whose folder does not know of it is not there after a power cut.
+    // Sync the directory so that the new file survives a power failure.
     using folder = Deno.openSync(dirname(path));
     folder.syncSync();
     return writer;
   }
 
-  /** Goes on after the last good block. */
+  /** Reopens a file and truncates it after the last valid block. */
   static resume(path: string, scan: Scan): BackupWriter {
     return new BackupWriter(path, scan);
   }
@@ -168,7 +171,7 @@ export class BackupWriter implements Disposable {
     return this.#sizeBytes;
   }
 
-  /** Begins a file. */
+  /** Writes the file header. */
   begin(
     { clusterId, version }: Pick<FileHeader, "clusterId" | "version">,
     partitions: FileHeader["partitions"],
@@ -183,7 +186,7 @@ export class BackupWriter implements Disposable {
     this.append(BlockType.Header, 0, 0, encodeDocument(header));
   }
 
-  /** Throws CodecError, with nothing written, for a block that can't come here. */
+  /** Appends a block. Throws `CodecError` without writing if the block is invalid at this point. */
   append(type: BlockType, partition: number, run: number, payload: Uint8Array<ArrayBuffer>): void {
     const block: Block = { type, partition, run, sequence: this.#sequence, payload };
     this.state.take(block);
@@ -196,7 +199,7 @@ export class BackupWriter implements Disposable {
     this.#sizeBytes += bytes.length;
   }
 
-  /** Ends the file. */
+  /** Writes the trailer and syncs the file. */
   finish(finishedMs: number): void {
     const { state } = this;
     const trailer: FileTrailer = {

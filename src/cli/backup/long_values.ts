@@ -1,5 +1,8 @@
-// The long values of a backup at a moment. What became of their items since the copies is done here, in memory: a cluster is
-// given the result, because edits that are sent twice would add items twice (RULES 80).
+// Reconstructs the large collections of a backup at a restore point.
+//
+// Item edits are replayed in memory, and only the result is sent to the cluster. Edits are not
+// idempotent, so sending them again in a resumed restore would duplicate items (invariant:
+// restore-replays-locally).
 
 import {
   addHash,
@@ -20,15 +23,15 @@ import { blocksOf } from "./file.ts";
 import { belongs, isLive, type WantedState } from "./moment.ts";
 
 export interface LongValue {
-  /** One character per byte. */
+  /** The key, one character per byte. */
   readonly key: string;
   readonly contentType: string;
-  /** Time left to live at the moment. */
+  /** Remaining TTL at the restore point. */
   readonly ttlMs: number | undefined;
   readonly lists: Lists;
 }
 
-/** Those that are there at the moment. */
+/** Yields the large collections that are live at the restore point. */
 export function* longValuesOf(wanted: WantedState): Generator<LongValue> {
   if (!wanted.state.hasLong) return;
   const values = new LongValues();
@@ -76,7 +79,7 @@ export function* longValuesOf(wanted: WantedState): Generator<LongValue> {
   for (const value of found.values()) yield { ...value, lists: values.get(value.key)! };
 }
 
-/** The share of a long value in the content. */
+/** Computes a large collection's contribution to the content hash. */
 export function longHash({ key, contentType, lists }: LongValue): Hash128 {
   const hash = recordHash({ key, contentType, value: LONG_MARK });
   let number = 0;

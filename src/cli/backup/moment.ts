@@ -1,5 +1,7 @@
-// Points in time of a backup: which of the changes it carries belong to the state that is wanted. There is no order
-// across partitions: only where the backup found them together, they are restored together (RULES 108).
+// Point-in-time restore: resolves `--at` to a position in each partition's recorded changes.
+//
+// Partitions have no common order, so a restore is consistent across partitions only at a
+// consistent cut that the backup recorded (invariant: consistent-cut).
 
 import {
   type Block,
@@ -13,18 +15,21 @@ import type { RecordView, WatchEvent } from "../../store/types.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
 import type { BackupState } from "./state.ts";
 
-/** What `--at` asks for. */
+/** The restore point requested with `--at`. */
 export type Moment =
-  /** The last common moment; all the changes there are if there is none, or if those of a partition end before. */
+  /** The last consistent cut, or all recorded changes if there is no cut or the log has a gap. */
   | { readonly kind: "end" }
-  /** None of them: each partition as it was copied. */
+  /** Each partition as it was dumped, without any changes. */
   | { readonly kind: "copy" }
-  /** The last common moment by then, by the clock of the machine that made the backup; without one, what was recorded. */
+  /**
+   * The last cut at or before this time on the backup client's clock. If there is no such cut, the
+   * changes recorded by then.
+   */
   | { readonly kind: "time"; readonly wallMs: number }
-  /** Partitions at these indexes of their logs, others at the end. */
+  /** The given log indexes. Other partitions get all their recorded changes. */
   | { readonly kind: "index"; readonly indexes: ReadonlyMap<number, number> };
 
-/** Throws Exit. */
+/** Parses the argument of `--at`. Throws `Exit`. */
 export function parseMoment(text: string): Moment {
   if (text === "end" || text === "copy") return { kind: text };
   if (/^\d+:\d+(,\d+:\d+)*$/.test(text)) {
@@ -46,15 +51,15 @@ export function parseMoment(text: string): Moment {
   return { kind: "time", wallMs };
 }
 
-/** What of one partition belongs to the wanted state. */
+/** The restore point of one partition. */
 export interface PartitionMoment {
-  /** Changes up to it. */
+  /** Position up to which changes are applied, inclusive. */
   upTo: WatchPosition;
-  /** Partition time there; keys whose time has come by then are gone. */
+  /** Partition time at that position. Keys that have expired by then are not restored. */
   timeMs: number;
 }
 
-/** Follows a scan of a file and finds the wanted moment of each partition. */
+/** Computes each partition's restore point during a scan of the file. */
 export class MomentFinder {
   readonly #moment: Moment;
   readonly partitions = new Map<number, PartitionMoment>();
@@ -64,7 +69,7 @@ export class MomentFinder {
     this.#moment = moment;
   }
 
-  /** Call for each block once `state` has taken it. */
+  /** Processes a block. Call it after `state` has accepted the block. */
   take({ type, partition, payload }: Block, state: BackupState): void {
     if (type === BlockType.Moment) return this.#takeCommon(decodeMoment(payload));
     const own = state.partitions.get(partition);
@@ -95,8 +100,8 @@ export class MomentFinder {
   }
 
   /**
-   * Call after the last block. False if the partitions are not restored as of one moment. Throws Exit if the file does not
-   * reach the one that is asked for.
+   * Finalizes the restore points after the last block, and returns whether they form a consistent
+   * cut. Throws `Exit` if the file does not cover the requested point.
    */
   finish(state: BackupState): boolean {
     const moment = this.#moment;
@@ -145,25 +150,25 @@ function checkTime(wallMs: number, state: BackupState): void {
   }
 }
 
-/** A file in which everything was found to be right. */
+/** A validated backup file and the restore point of each partition. */
 export interface WantedState {
   readonly path: string;
   readonly state: BackupState;
   readonly moments: ReadonlyMap<number, PartitionMoment>;
-  /** The file's whole blocks end here. */
+  /** Length of the file's valid prefix. */
   readonly endBytes: number;
-  /** Some changes belong to the moment. */
+  /** Whether any restore point is later than its partition's dump. */
   readonly hasChanges: boolean;
-  /** All partitions are as of one moment: no transaction is half there. */
+  /** Whether the restore points form a consistent cut, with no transaction partly applied. */
   readonly isCommon: boolean;
 }
 
-/** Whether a record is still there at the moment. */
+/** Reports whether a record is unexpired at partition time `timeMs`. */
 export function isLive({ expiresAtMs }: Pick<RecordView, "expiresAtMs">, timeMs: number): boolean {
   return expiresAtMs === undefined || expiresAtMs > timeMs;
 }
 
-/** Whether a change belongs to the moment. */
+/** Reports whether a change is at or before the restore point. */
 export function belongs({ revision, subIndex }: WatchEvent, { upTo }: PartitionMoment): boolean {
   return revision < upTo.revision || revision === upTo.revision && subIndex <= upTo.subIndex;
 }

@@ -1,6 +1,8 @@
-// `kv recover`: what is left of a cluster that has lost its majority for good, as a backup file. Reads only, so that the
-// old cluster stays as it is. Must never be taken for a backup: it refuses to begin while nothing is lost, or while a
-// member that may still have its data is down.
+// Implements `kv recover`: disaster recovery after a permanent loss of quorum.
+//
+// The command dumps the most up-to-date surviving replica of each partition into a backup file and
+// leaves the old cluster unchanged. The result can lack acknowledged writes, so the command does
+// not run if every partition has a leader, or if a member is down that `--lost` does not list.
 
 import { BlockType, type CopyBegin, decodeBegin, encodeDocument } from "../../backup/mod.ts";
 import type { ClusterView } from "../../client/mod.ts";
@@ -20,7 +22,7 @@ export interface RecoverOptions {
   readonly force?: boolean;
 }
 
-/** Where a replica's log ends. */
+/** Term and index of a replica's last log entry. */
 interface LogEnd {
   readonly term: number;
   readonly index: number;
@@ -30,17 +32,17 @@ interface SurvivorView extends ClusterView {
   readonly partitions: readonly (ClusterView["partitions"][number] & { readonly last?: LogEnd })[];
 }
 
-/** A member that answers. */
+/** A reachable member. */
 interface Survivor {
   readonly url: string;
   readonly view: SurvivorView;
 }
 
-/** Where a partition is copied from. */
+/** The source of one partition's dump. */
 interface Plan {
   readonly partition: number;
   readonly slots: ClusterView["routing"][number]["slots"];
-  /** Absent: it has a leader, and nothing of it is lost. */
+  /** Replica to dump. Omitted if the partition has a leader and has therefore lost nothing. */
   readonly from?: Survivor;
 }
 
@@ -80,7 +82,7 @@ export async function recover(
   }
 }
 
-/** The members that answer. Throws Exit unless the others are exactly those that the operator gave up. */
+/** Returns the reachable members. Throws `Exit` unless `lost` lists exactly the other members. */
 async function survivorsOf(context: Context, lost: readonly string[]): Promise<Survivor[]> {
   const answers = await askAll<SurvivorView>(context, await endpointsOf(context), "/cluster");
   const survivors = answers.flatMap(({ endpoint, body }) =>
@@ -109,7 +111,7 @@ async function survivorsOf(context: Context, lost: readonly string[]): Promise<S
   return survivors;
 }
 
-/** Whether the partition is led by a member that answers. */
+/** Reports whether a reachable member leads the partition. */
 function hasLeader(survivors: readonly Survivor[], partition: number): boolean {
   return survivors.some(({ view }) =>
     view.partitions.some((one) => one.partition === partition && one.leaderNodeId === view.nodeId)
@@ -117,8 +119,9 @@ function hasLeader(survivors: readonly Survivor[], partition: number): boolean {
 }
 
 /**
- * The whole replica whose log ends last, by term and then by index: Raft would elect it, and what the others have beyond
- * it was never committed.
+ * Selects the undamaged replica with the most up-to-date log, by last term and then last index.
+ * Raft would elect it among the survivors, so entries that only the other survivors have were never
+ * committed.
  */
 function bestOf(survivors: readonly Survivor[], partition: number): Survivor | undefined {
   let best: Survivor | undefined;
@@ -134,7 +137,7 @@ function bestOf(survivors: readonly Survivor[], partition: number): Survivor | u
   return best;
 }
 
-/** Copies all that is left into a whole backup file; returns how each copy begins. */
+/** Dumps the planned partitions into a complete backup file and returns their `Begin` blocks. */
 async function save(
   context: Context,
   path: string,
@@ -175,7 +178,7 @@ interface Found {
 function report(context: Context, path: string, { plans, begins, gone }: Found): void {
   const copies = plans.map(({ partition, from }) => {
     const { applied, timeMs } = begins.get(partition)!;
-    // Partition time stands at 0 until the first write.
+    // Partition time is 0 until the first write.
     const lastChange = timeMs === 0 ? "its beginning" : new Date(timeMs).toISOString();
     return { partition, from: from?.view.name, applied, lastChange };
   });

@@ -1,6 +1,9 @@
-// `kv restore`: the state of a backup at a moment into a cluster, whatever its shape. Every block is checked
-// before the first key is set. What is set twice is the same, so that a restore may be gone on with, or
-// done again.
+// Implements `kv restore`: a logical, point-in-time restore into a cluster with any number of nodes
+// and partitions.
+//
+// The whole file is validated before the first write. The restore then writes the dumped records,
+// the recorded changes and the large collections, in that order. Every step is idempotent, so an
+// interrupted restore can be resumed or repeated.
 
 import { BlockType, type Content, decodeChanges, decodeRecords } from "../../backup/mod.ts";
 import { bytesFromLatin1 } from "../../base/bytes.ts";
@@ -26,7 +29,7 @@ import { contentOf, openWanted } from "./wanted.ts";
 
 export interface RestoreOptions {
   readonly at: Moment;
-  /** As it was typed, for telling two restores apart. */
+  /** The `--at` argument as typed. A resumed restore must use the same one. */
   readonly atText: string;
   readonly merge?: boolean;
   readonly resume?: boolean;
@@ -34,12 +37,12 @@ export interface RestoreOptions {
   readonly check: boolean;
 }
 
-/** One page of a long value. */
+/** Limits on one page of a large collection. */
 const PAGE = { itemsMax: ITEMS_PAGE_MAX, sizeBytesMax: 256 * 1024 };
 
 type Phase = "records" | "changes" | "long values";
 
-/** How far a restore has come: everything before it is in the cluster. */
+/** Checkpoint stored in `FILE.restored`. Everything before it has been written to the cluster. */
 interface RestoreState {
   readonly clusterId: string;
   readonly at: string;
@@ -118,7 +121,10 @@ async function fresh(
   };
 }
 
-/** Keys that never expire must be there to the byte; others may have gone by themselves meanwhile. */
+/**
+ * Compares the cluster with the backup. Keys without a TTL must match exactly. Keys with a TTL may
+ * have expired, so only their count is bounded.
+ */
 async function checkContent(
   context: Context,
   source: BackupSource,
@@ -155,7 +161,7 @@ class RestoreRun {
   readonly #progress: Progress;
   #state: RestoreState;
   readonly #filler: Filler;
-  /** Changes that were sent before, which the cluster takes while the next one gathers. */
+  /** The batch in flight. The next batch is accumulated concurrently. */
   #underWay: Promise<void> | undefined;
 
   constructor(
@@ -195,7 +201,7 @@ class RestoreRun {
     }
   }
 
-  /** From where the state says to the end of the file. */
+  /** Runs one phase, from the checkpoint to the end of the file. */
   async #pass(phase: Phase): Promise<void> {
     const { state, moments, path, endBytes: fileBytes } = this.#wanted;
     const { endBytes: start, sequence } = this.#state;
@@ -232,7 +238,7 @@ class RestoreRun {
     this.#filler.add({ op: "delete", key: bytesFromLatin1(key) }, key.length);
   }
 
-  /** Sets a long value, page by page; one that was begun before begins anew. */
+  /** Writes a large collection page by page, replacing any partial copy from an earlier run. */
   async #putLong({ key: name, contentType, ttlMs, lists }: LongValue): Promise<void> {
     const key = bytesFromLatin1(name);
     const writer = new PartsWriter(this.#kv, this.#context);
@@ -256,28 +262,28 @@ class RestoreRun {
     { key, value, contentType, expiresAtMs }: Omit<RecordView, "revision" | "createRevision">,
     { timeMs }: PartitionMoment,
   ): void {
-    // Long values come at the end, with all that has become of them.
+    // Large collections are written in the last phase, in their final state.
     if (isLong(value)) return this.#delete(key);
     const bytes = bytesFromLatin1(plainValue(value));
     this.#filler.add({
       op: "put",
       key: bytesFromLatin1(key),
-      // Text travels as it is; base64 would take a third more.
+      // Send UTF-8 as a string, because base64 is a third larger.
       value: textOf(bytes) ?? bytes,
       contentType,
       ttlMs: expiresAtMs === undefined ? undefined : expiresAtMs - timeMs,
     }, key.length + bytes.length);
   }
 
-  /** Sets what has gathered, once all before it is set. */
+  /** Waits for the batch in flight, then starts sending the accumulated batch. */
   async #flush(endBytes: number, sequence: number): Promise<void> {
     await this.#underWay;
     this.#underWay = this.#set(endBytes, sequence);
-    // Whoever waits for it next is told.
+    // The next `await` of this promise reports the error.
     this.#underWay.catch(() => {});
   }
 
-  /** Everything before `endBytes` is in the cluster then. */
+  /** Sends the accumulated batch and advances the checkpoint to `endBytes`. */
   async #set(endBytes: number, sequence: number): Promise<void> {
     const before = this.#filler.made;
     await this.#filler.flush();

@@ -1,4 +1,5 @@
-// `kv verify`: every checksum of a backup file, what it holds, and whether a cluster holds the same.
+// Implements `kv verify`: validates a backup file, prints a summary, and optionally compares its
+// content hash with a cluster's.
 
 import type { Content } from "../../backup/mod.ts";
 import type { Context } from "../context.ts";

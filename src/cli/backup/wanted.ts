@@ -1,5 +1,5 @@
-// The state that a backup file stands for at a moment: a checked file, its moment, and what must be in a
-// cluster that it was restored into.
+// Computes the target state of a restore: validates a backup file, resolves the restore point, and
+// derives the content hash that the restored cluster must have.
 
 import {
   BlockType,
@@ -25,8 +25,8 @@ import {
 } from "./moment.ts";
 
 /**
- * Checks a file from its first byte to its last. `mayBeUnfinished`: the copies suffice, even if the file was
- * cut off after them. Throws Exit.
+ * Validates a whole file and resolves the restore point. With `mayBeUnfinished`, accepts a
+ * truncated file if all its dumps are complete. Throws `Exit`.
  */
 export function openWanted(path: string, moment: Moment, mayBeUnfinished: boolean): WantedState {
   const finder = new MomentFinder(moment);
@@ -54,13 +54,13 @@ function unfinished(path: string, damage: string | undefined, missing: number[])
     "All partitions are copied: finish it with kv backup --resume, or take it as it is with --unfinished";
 }
 
-/** A key's last change: undefined if it is gone by it. */
+/** A key's contribution to the content hash after its last change. */
 interface LastChange {
   readonly hash: Hash128;
   readonly expires: boolean;
 }
 
-/** What a cluster holds in which exactly this state is. Takes memory for each key that was changed. */
+/** Computes the content hash at the restore point. Memory use grows with the changed keys. */
 export function contentOf(wanted: WantedState): Content {
   const { state } = wanted;
   const changed = new Map<string, LastChange | undefined>();
@@ -72,7 +72,7 @@ export function contentOf(wanted: WantedState): Content {
     }
   }
   const copied = state.content();
-  // The scan has added it up already.
+  // The scan has already computed the hash for this case.
   if (changed.size === 0 && copied.expiring.count === 0 && !state.hasLong) return copied;
   const sum = new ContentSum();
   for (const { payload, moment } of blocksOf(wanted, BlockType.Records)) {

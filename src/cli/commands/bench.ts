@@ -1,4 +1,5 @@
-// `bench`: how fast the cluster is for a client like this one. Removes the keys that it wrote.
+// Implements `kv bench`: a load generator that measures throughput and latency through the SDK. It
+// runs closed-loop by default, and on a fixed schedule with `--rate`.
 
 import { type Command, Option } from "commander";
 import { type Kv, PontoonError } from "../../client/mod.ts";
@@ -51,7 +52,7 @@ at which an operation was due.
     .action(run(bench));
 }
 
-/** One operation. */
+/** Runs operation number `i` of the workload. */
 type Operation = (i: number) => Promise<unknown>;
 
 function operationOf(kv: Kv, { mode, size, keys }: BenchOptions): Operation {
@@ -75,7 +76,7 @@ function operationOf(kv: Kv, { mode, size, keys }: BenchOptions): Operation {
   }
 }
 
-/** What was measured. */
+/** Collects the latencies of successful operations, and failure counts by error code. */
 class Measurement {
   readonly #latenciesMs: number[] = [];
   readonly errors = new Map<string, number>();
@@ -84,7 +85,7 @@ class Measurement {
     return this.#latenciesMs.length;
   }
 
-  /** Runs one operation that was due at `dueMs`. Throws what is no failure of the cluster. */
+  /** Runs and times an operation scheduled for `dueMs`. Rethrows any error but `PontoonError`. */
   async run(operation: () => Promise<unknown>, dueMs: number): Promise<void> {
     try {
       await operation();

@@ -1,5 +1,5 @@
-// `member`, `partition`, `endpoint`: the cluster's members, which of them holds and leads which partition, and how each
-// node is.
+// Implements the admin commands: `member`, `drain`, `replicas`, `level`, `partition`,
+// `transactions` and `endpoint`.
 
 import { type Command, InvalidArgumentError } from "commander";
 import type { ClusterView } from "../../client/mod.ts";
@@ -117,7 +117,7 @@ async function drain(
   accepted(context, undo ? `${node} takes replicas again` : `${node} is being drained`);
 }
 
-/** Throws Exit if there is no such member. */
+/** Looks up a member's endpoint by name or node ID. Throws `Exit` if there is no such member. */
 async function endpointOf(context: Context, node: string): Promise<Endpoint> {
   const { members } = await (await context.kv()).admin.view();
   const member = members.find(({ name, nodeId }) => name === node || nodeId === node);
@@ -126,7 +126,7 @@ async function endpointOf(context: Context, node: string): Promise<Endpoint> {
   return endpoint;
 }
 
-/** Asks the node itself whether every partition would go on without it. */
+/** Asks a node whether every partition would keep its quorum without it. */
 async function checkStop(context: Context, endpoint: Endpoint): Promise<void> {
   const { name } = endpoint;
   const { body, error } = await ask<{ stoppable: boolean; reason: string }>(
@@ -178,7 +178,7 @@ function accepted(context: Context, words: string): void {
   context.tell({ accepted: true }, `accepted: ${words}`);
 }
 
-/** Rows of equal members as a table, whose titles they are, or as JSON lines. */
+/** Prints rows in the selected output format. Property names become the table's headings. */
 function print(context: Context, rows: readonly Readonly<Record<string, unknown>>[]): void {
   if (context.form() === "json") {
     for (const row of rows) context.printJson(row);
@@ -226,17 +226,17 @@ async function showLevel(context: Context): Promise<void> {
   );
 }
 
-/** What the others know is enough for a list. */
+/** Timeout per node. It is short because the other nodes' views suffice for a listing. */
 const LIST_TIMEOUT_MS = 3000;
 
-/** Names of members by nodeId. */
+/** Returns a function that maps a node ID to the member's name. */
 function namesOf(view: ClusterView): (nodeId: string | undefined) => string {
   const names = new Map(view.members.map(({ nodeId, name }) => [nodeId, name]));
   return (nodeId) => nodeId === undefined ? "none" : names.get(nodeId) ?? nodeId;
 }
 
 async function listPartitions(context: Context): Promise<void> {
-  await context.kv(); // says why if there is no cluster
+  await context.kv(); // Fails with a clear error if the cluster is unreachable.
   const asking = { token: context.token, timeoutMs: Math.min(context.timeoutMs, LIST_TIMEOUT_MS) };
   const answers = await askAll<ClusterView>(asking, await endpointsOf(context), "/cluster");
   const views = answers.flatMap(({ body }) => body ?? []);
@@ -246,7 +246,7 @@ async function listPartitions(context: Context): Promise<void> {
   print(
     context,
     newest.routing.map(({ partition, slots, replicas, leader }) => {
-      // The leader's own view knows most.
+      // Prefer the leader's view, which is the most current.
       const views_ = views.filter(({ nodeId }) => nodeId === leader);
       const seen = [...views_, ...views].flatMap(({ partitions }) => partitions)
         .find((one) => one.partition === partition);
@@ -265,7 +265,7 @@ async function listPartitions(context: Context): Promise<void> {
   );
 }
 
-/** What `/health/ready` answers. */
+/** Response body of `/health/ready`. */
 interface HealthDocument {
   readonly ready: boolean;
   readonly reason: string;
@@ -292,13 +292,13 @@ async function health(context: Context): Promise<void> {
   if (bad > 0) throw new Exit(EXIT.unavailable, `${bad} of ${answers.length} nodes are not ready`);
 }
 
-/** Ready, with a leader of each partition and room for what clients write. */
+/** Reports whether a node is ready and has no health warning other than a slow disk. */
 function isWell(health: HealthDocument | undefined): boolean {
   const serves = health?.troubles?.every(({ code }) => code === "disk-slow") ?? true;
   return health !== undefined && health.ready && serves;
 }
 
-/** What ails a node is worth more words than that it is ready. */
+/** Describes a node's health. If the node is ready, its warnings replace the readiness reason. */
 function reasonOf(health: HealthDocument | undefined): string {
   const troubles = health?.troubles?.map(({ detail }) => detail) ?? [];
   if (health !== undefined && (!health.ready || troubles.length === 0)) {

@@ -1,11 +1,12 @@
-// `completion`: scripts that let a shell complete commands and options, made from the program itself.
+// Implements `kv completion`: generates bash, zsh and fish completion scripts from the command
+// tree.
 
 import { Argument, type Command } from "commander";
 import type { Context, Run } from "../context.ts";
 
-/** Words that can follow a command: its own commands and options. */
+/** A command and its completions: its subcommands and options. */
 interface Node {
-  /** Names from the top, without the program's. */
+  /** Command names from the root, excluding `kv`. */
   readonly path: readonly string[];
   readonly words: readonly string[];
 }

@@ -1,4 +1,4 @@
-// `incr`, `lock`, `elect`: counters, locks and elections for scripts.
+// Implements `kv incr`, `kv lock` and `kv elect`: counters, locks and leader election for scripts.
 
 import type { Command } from "commander";
 import type { Lease } from "../../client/mod.ts";
@@ -7,7 +7,7 @@ import { EXIT, Exit, usage } from "../exit.ts";
 import { parseDuration, valueText } from "../format.ts";
 import { NotRun, ProcessTree } from "../process_tree.ts";
 
-/** After the lock was lost, until a command that does not end is killed. */
+/** Grace period between SIGTERM and SIGKILL after the lock is lost. */
 const KILL_AFTER_MS = 5000;
 
 interface WaitOptions {
@@ -62,7 +62,7 @@ async function increment(context: Context, [key, amount]: string[]): Promise<voi
 
 async function lock(context: Context, args: string[], options: WaitOptions): Promise<void> {
   const [name, command, ...rest] = args;
-  // Ended by SIGTERM, it leaves the queue of waiters: otherwise those behind it wait until its place expires.
+  // Leave the wait queue on SIGTERM. Otherwise later waiters are blocked until our entry expires.
   context.onSignal(["SIGTERM"], () => context.interrupt());
   const kv = await context.kv();
   const ttlMs = options.ttl === undefined ? undefined : parseDuration(options.ttl);
@@ -81,7 +81,7 @@ async function lock(context: Context, args: string[], options: WaitOptions): Pro
   if (code !== 0) throw new Exit(code as typeof EXIT.error, "");
 }
 
-/** The command's exit code, when nothing that it has started runs any more. */
+/** Runs the command and returns its exit code once its whole process tree has exited. */
 async function runHolding(
   context: Context,
   lease: Lease,
@@ -92,9 +92,10 @@ async function runHolding(
   const { stdinIsTerminal, out, err } = context.io;
   const isApart = !(stdinIsTerminal || out.isTerminal || err.isTerminal);
   const tree = new ProcessTree(command, args, { env, isApart });
-  // From here on: a command inherits which signals are ignored, as under nohup, but not which are listened to.
+  // Install handlers only after spawning. The child then inherits ignored signals, as under nohup,
+  // which a handler would have reset.
   context.onSignal(["SIGTERM", "SIGHUP", "SIGUSR1", "SIGUSR2"], (signal) => tree.signal(signal));
-  // A terminal sends these to all that run on it.
+  // A terminal already sends these signals to its whole foreground process group.
   if (isApart) context.onSignal(["SIGINT", "SIGQUIT"], (signal) => tree.signal(signal));
   let timer: ReturnType<typeof setTimeout> | undefined;
   const end = () => {

@@ -1,5 +1,5 @@
-// Databases of Deno KV on the command line: `deno list`, and `import --deno-kv`, which moves a local file into the cluster
-// as it is, value encodings and times to live included.
+// Implements `kv deno list` and `kv import --deno-kv`. The import copies a local Deno KV SQLite
+// file into the cluster, preserving value encodings and TTLs.
 
 import type { Command } from "commander";
 import { denoKvKeyOf } from "../../client/deno_kv/key_parts.ts";
@@ -13,19 +13,19 @@ import { Progress } from "../progress.ts";
 
 const NAME = /^[A-Za-z0-9._-]{1,64}$/;
 const DEFAULT_DATABASE = "default";
-/** By the number that the file and the protocol give an encoding. */
+/** Content types by Deno KV's value encoding number. */
 const CONTENT_TYPES: Readonly<Record<number, string>> = {
   1: "application/vnd.deno.kv.v8",
   2: "application/vnd.deno.kv.u64",
   3: "application/octet-stream",
 };
 
-/** A row of the file's table `kv`. */
+/** A row of the SQLite table `kv`. */
 interface Row {
   readonly k: Uint8Array<ArrayBuffer>;
   readonly v: Uint8Array<ArrayBuffer>;
   readonly v_encoding: number;
-  /** By the wall clock; -1: never. */
+  /** Expiry time in Unix milliseconds, or -1 if the key does not expire. */
   readonly expiration_ms: number;
 }
 
@@ -60,7 +60,7 @@ async function list(context: Context, [name]: string[]): Promise<void> {
   }
 }
 
-/** What a file of Deno KV holds. Throws Exit if it is none. */
+/** Opens a Deno KV file and returns its rows. Throws `Exit` if it is not such a file. */
 async function rowsOf(file: string): Promise<{ count: number; rows: Iterable<Row> }> {
   const { DatabaseSync } = await import("node:sqlite");
   try {
@@ -73,7 +73,7 @@ async function rowsOf(file: string): Promise<{ count: number; rows: Iterable<Row
   }
 }
 
-/** `import --deno-kv FILE`: every entry into the database, in the place of what is there. */
+/** Imports every unexpired entry of a file. Overwrites existing keys unless `isIfAbsent`. */
 export async function importDenoKv(
   context: Context,
   file: string,

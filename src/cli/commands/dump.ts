@@ -1,5 +1,5 @@
-// `export`: a cluster's data as lines of JSON, to the byte, with content types and times to live; it goes on
-// where it was cut off. And the arguments of `import`.
+// Implements `kv export`, a resumable NDJSON dump of a consistent snapshot, and defines the
+// arguments of `kv import`.
 
 import { type Command, Option } from "commander";
 import { type Entry, type Kv, PontoonError } from "../../client/mod.ts";
@@ -86,15 +86,15 @@ async function importFromAnywhere(
   await importFromRedis(context, { redis, match, ifAbsent });
 }
 
-/** Where an export was cut off. */
+/** Checkpoint of an export, stored in `FILE.resume`. */
 interface ExportState {
   readonly cursor?: string;
   readonly count: number;
   readonly sizeBytes: number;
   readonly selector: RangeOptions;
-  /** The cluster keeps it for some minutes. */
+  /** ID of the snapshot, which the cluster retains for a few minutes. */
   readonly moment?: string;
-  /** All so far is as of one moment. */
+  /** Whether all output so far comes from one snapshot. */
   readonly oneMoment?: boolean;
 }
 
@@ -102,9 +102,9 @@ interface ExportOptions extends RangeOptions {
   readonly resume?: boolean;
 }
 
-/** Times that an export to a file begins anew because its moment was not kept to the end. */
+/** Maximum number of times that an export to a file starts, if its snapshot keeps being lost. */
 const BEGINNINGS_MAX = 3;
-/** Moments in a row of which nothing could be read. */
+/** Maximum number of consecutive snapshots that may be lost without any progress. */
 const LOSSES_MAX = 3;
 
 async function exportKeys(
@@ -133,7 +133,7 @@ async function exportKeys(
       const hasMoved = run.state.count > count;
       losses = hasMoved ? 0 : losses + 1;
       const isLost: boolean = isGone(error) && losses < LOSSES_MAX;
-      // A program without moments does not know the parameter.
+      // A version without snapshot scans rejects the `moment` parameter.
       const isOlder = moment !== undefined && error instanceof PontoonError &&
         (error.code === "feature-level" || error.code === "invalid-parameter");
       if (!isLost && !isOlder) {
@@ -162,15 +162,15 @@ function isGone(error: unknown): boolean {
   return error instanceof PontoonError && error.code === "history-gone";
 }
 
-/** Writes keys to the end, or until it can't go on. */
+/** Writes an export and keeps its checkpoint across attempts. */
 class ExportRun implements Disposable {
   readonly #context: Context;
   readonly #kv: Kv;
   readonly #file: string;
   readonly #resumable: boolean;
-  /** Undefined: standard output. */
+  /** The output file, or undefined for standard output. */
   #target: Deno.FsFile | undefined;
-  /** Where it goes on: after the last whole page. */
+  /** Checkpoint after the last complete page. */
   state: ExportState;
 
   constructor(context: Context, kv: Kv, file: string, resumable: boolean, state: ExportState) {
@@ -185,7 +185,7 @@ class ExportRun implements Disposable {
     this.#target?.close();
   }
 
-  /** What comes now is as of another moment than what is there. */
+  /** Records, and warns, that the output no longer comes from a single snapshot. */
   mixMoments(how: string, error: unknown): void {
     this.#context.note(`kv: ${how}: ${messageOf(error)}`);
     this.state = { ...this.state, oneMoment: false };
@@ -238,7 +238,7 @@ class ExportRun implements Disposable {
     progress.finish();
   }
 
-  /** Values that are too long to come with others are read here, and have several lines. */
+  /** Yields a page's lines. Each large collection is fetched separately and spans several lines. */
   async *#linesOfPage(
     entries: readonly Entry<unknown>[],
     options: PartsOptions,
@@ -254,7 +254,7 @@ class ExportRun implements Disposable {
       try {
         yield* linesOfParts(this.#kv, entry, options);
       } catch (error) {
-        // A pipe has some of the page already: the value comes again from its first part on.
+        // Output to a pipe cannot be undone, so emit the collection again starting at part 1.
         if (this.#resumable || !isGone(error)) throw error;
         this.mixMoments(`${keyText(entry.key)} is as of now`, error);
         yield* linesOfParts(this.#kv, entry, { signal: options.signal });
@@ -264,7 +264,7 @@ class ExportRun implements Disposable {
   }
 }
 
-/** An entry to the byte: JSON as text in quotes, which `encoding` tells from a string. */
+/** Builds a byte-exact line. A JSON value is written as a string with `"encoding":"json"`. */
 function exportDocument(entry: Entry<unknown>): Record<string, unknown> {
   const document = entryDocument(entry);
   const { value } = document;
@@ -273,7 +273,7 @@ function exportDocument(entry: Entry<unknown>): Record<string, unknown> {
     : document;
 }
 
-/** False for a device or a pipe, which can't be gone back in. */
+/** Returns false for a device or a pipe, which is not seekable. */
 function isFileOrAbsent(path: string): boolean {
   try {
     return Deno.statSync(path).isFile;

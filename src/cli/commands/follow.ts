@@ -1,5 +1,8 @@
-// `follow`: fills an empty cluster from a living one, of any shape, and follows its changes until it takes over. What
-// was applied stands in a file; applying it again changes nothing but revisions.
+// Implements `kv follow`: live migration to an empty cluster by an initial copy followed by change
+// data capture.
+//
+// The watch cursor is checkpointed in a state file after each batch of changes. Applying a batch
+// twice changes only revisions, so the command can resume after a crash.
 
 import type { Command } from "commander";
 import {
@@ -21,12 +24,12 @@ import { readState, removeState, writeState } from "../progress_file.ts";
 
 const EVERYTHING = { prefix: "" };
 const PAGE_SIZE = 2000;
-/** Between two looks at the old cluster while nothing happens there. */
+/** Polling interval while the source has no changes. */
 const INTERVAL_MS = 500;
-/** Looks that may find changes once writers are said to have stopped. */
+/** Maximum number of polls in which `--finish` waits for the source to become idle. */
 const LAST_LOOKS_MAX = 10;
 const KEYS_SHOWN_MAX = 5;
-/** Held in the new cluster: of two followers one would put back what the other has changed. */
+/** Lock held in the target. Two concurrent runs could overwrite newer values with older ones. */
 const LOCK = "kv follow";
 
 interface FollowOptions {
@@ -35,12 +38,12 @@ interface FollowOptions {
   readonly toTokenFile?: string;
 }
 
-/** Everything before the cursor is in the new cluster. */
+/** The checkpoint. All changes before `cursor` have been applied to the target. */
 interface FollowState {
   readonly from: string;
   readonly to: string;
   readonly cursor: string;
-  /** When the old cluster had said what is there now. */
+  /** Start time of the last applied poll, in ISO 8601 format. */
   readonly at: string;
 }
 
@@ -107,7 +110,7 @@ async function follow(
     await lease.release().catch(() => {});
   }
   removeState(file);
-  // Writers wait for this line; what follows takes longer the more keys there are.
+  // Print this first: writers wait for it, and counting takes time proportional to the data.
   context.print(
     "The new cluster has all that the old one had acknowledged: writers can go on there",
   );
@@ -139,7 +142,7 @@ class Following {
     this.#target = target;
   }
 
-  /** Copies all keys. Changes from its beginning on are told after the cursor that is kept. */
+  /** Copies all keys, then checkpoints a watch cursor from the start of the copy. */
   async fill(keep: Keep): Promise<void> {
     const signal = this.#context.interrupted;
     const at = new Date().toISOString();
@@ -161,7 +164,7 @@ class Following {
     progress.finish();
   }
 
-  /** Until the user wants an end. */
+  /** Polls and applies changes until the user interrupts. */
   async follow(cursor: string, keep: Keep): Promise<void> {
     const signal = this.#context.interrupted;
     this.#context.note(
@@ -182,7 +185,7 @@ class Following {
     }
   }
 
-  /** Takes the last changes, and says whether there were none after them. */
+  /** Applies the remaining changes. Throws `Exit` unless a complete poll finds no more. */
   async finish(state: FollowState, keep: Keep): Promise<void> {
     let { cursor } = state;
     let changed: readonly Change[] = [];
@@ -221,7 +224,7 @@ class Following {
     return seen;
   }
 
-  /** Of several changes of one key the last one counts. */
+  /** Applies the last change of each key to the target. */
   async #apply(changes: readonly Change[]): Promise<void> {
     const last = new Map(changes.map((change) => [latin1OfKey(change.key), change]));
     const filler = new Filler(this.#target, this.#context);
@@ -236,7 +239,7 @@ class Following {
   }
 }
 
-/** What the SDK's error alone does not tell people here. */
+/** Replaces a `history-gone` error with advice that is specific to a migration. */
 function explained(cause: unknown): unknown {
   return cause instanceof PontoonError && cause.code === "history-gone"
     ? new Exit(
@@ -247,7 +250,7 @@ function explained(cause: unknown): unknown {
     : cause;
 }
 
-/** Has an entry set in the new cluster. */
+/** Queues a put of the entry in the target cluster. */
 function put(filler: Filler, { key, value, contentType, ttlMs }: Omit<Entry, "revision">): void {
   const length = typeof value === "string" || value instanceof Uint8Array ? value.length : 0;
   filler.add({ op: "put", key, value, contentType, ttlMs }, length);

@@ -1,12 +1,14 @@
-// `endpoint hash`: replicas of one partition that have applied the same entries must be in the same state.
-// Compares hashes at equal log positions only; a difference is a fault of the store.
+// Implements `kv endpoint hash`: detects replica divergence by comparing state hashes.
+//
+// Replicas at the same applied index must have the same state, so only hashes at equal indexes are
+// compared.
 
 import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { tableLines } from "../format.ts";
 import { ask, askAll, type Asking, type Endpoint, endpointsOf } from "../nodes.ts";
 
-/** A partition under load moves between two questions; after this number the command says so. */
+/** Maximum attempts to find all replicas at one index, which keeps advancing under load. */
 const ROUNDS_MAX = 20;
 
 interface HashDocument {
@@ -14,14 +16,14 @@ interface HashDocument {
   readonly partitions: readonly { partition: number; applied: number; hash: string }[];
 }
 
-/** A replica's hash at a log position. */
+/** A replica's state hash at an applied index. */
 interface ReplicaHash {
   readonly endpoint: Endpoint;
   readonly applied: number;
   readonly hash: string;
 }
 
-/** What became of a partition: hashes at one position, or the reason why there is none. */
+/** Result for one partition. `applied` is set only if hashes were compared at one index. */
 interface Comparison {
   readonly partition: number;
   readonly applied?: number;
@@ -65,7 +67,7 @@ export async function hashEndpoints(
   }
 }
 
-/** Asks the replicas that lag again, until two or more stand at the same position. */
+/** Queries lagging replicas again until all are at the same index or two are found to differ. */
 async function compare(
   partition: number,
   first: readonly ReplicaHash[],
@@ -76,7 +78,7 @@ async function compare(
   for (let round = 0; round < ROUNDS_MAX; round++) {
     const target = Math.max(...replicas.map(({ applied }) => applied));
     const equal = replicas.filter(({ applied }) => applied === target);
-    // Wrong anywhere is wrong: positions below the highest count as well.
+    // A mismatch at any index is a divergence, not only at the highest.
     const wrong = replicas.find((one) =>
       replicas.some((other) => other.applied === one.applied && other.hash !== one.hash)
     );

@@ -1,5 +1,5 @@
-// `import`: the lines of an export, or of people, into the cluster; later lines win over earlier ones. Reads
-// nothing for something else than it says: a line that it can't take ends the import with its number.
+// Implements `kv import` for NDJSON files. Later lines win over earlier ones, and an invalid line
+// stops the import with an error that gives its line number.
 
 import type { Kv } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
@@ -22,22 +22,22 @@ import { importDenoKv } from "./deno_kv.ts";
 import { Progress } from "../progress.ts";
 import { removeState, stateToResume, writeState } from "../progress_file.ts";
 
-/** What a line may hold. Revisions are the cluster's own. */
+/** Fields allowed in a line. Revisions are ignored, because the cluster assigns its own. */
 const MEMBERS = [
   ...["key", "key64", "value", "encoding", "json", "contentType", "ttlMs", "ttl"],
   ...["revision", "createRevision"],
 ];
 
-/** Of a line that holds some items of a value. */
+/** Fields allowed in a line that holds one part of a large collection. */
 const PART_MEMBERS = [...MEMBERS, "part", "more"];
 
-/** How far an import has come: everything before it is in the cluster. */
+/** Checkpoint stored in `FILE.imported`. Everything before it has been written to the cluster. */
 interface ImportState {
   readonly endBytes: number;
   readonly count: number;
-  /** The key of the next line has some items already. */
+  /** Key of a collection that starts at the next line and has been partly written. */
   readonly begun?: string;
-  /** Absent in the files of earlier versions. */
+  /** Number of lines read. Checkpoints of earlier versions omit it. */
   readonly lines?: number;
 }
 
@@ -51,7 +51,7 @@ export interface ImportOptions {
 
 interface Source {
   readonly stream: ReadableStream<Uint8Array>;
-  /** Undefined if the stream's first bytes tell. */
+  /** The text encoding, or undefined to detect it from the first bytes. */
   readonly encoding: TextEncoding | undefined;
 }
 
@@ -95,7 +95,7 @@ export async function importKeys(
     }
     await flush();
   } catch (error) {
-    // What stands before a line that can't be read is imported.
+    // Import the lines that precede an invalid line.
     if (!run.filler.isEmpty) await flush();
     progress.clear();
     if (resumable && run.count > 0) context.note("kv: cut off; go on with --resume");
@@ -106,7 +106,7 @@ export async function importKeys(
   run.report();
 }
 
-/** Undefined for what can be read once only: a pipe, a terminal. */
+/** Returns the size of a regular file, or undefined for a pipe or terminal. */
 function sizeOfFile(file: string): number | undefined {
   const { isFile, isDirectory, size } = Deno.statSync(file);
   if (isDirectory) throw usage(`${file} is a folder`);
@@ -122,29 +122,29 @@ function openSource(file: string, offset: number): Source {
   return { stream: handle.readable, encoding: encodingOf(head.subarray(0, length)) };
 }
 
-/** Some items of a value, and the line that has them. */
+/** One part of a large collection and its line number. */
 interface PendingPart {
   readonly part: ItemsPart;
   readonly number: number;
 }
 
-/** One run: lines in, keys set. */
+/** Converts the lines of one run into batched writes. */
 class Import {
   readonly filler: Filler;
   readonly #context: Context;
   readonly #options: ImportOptions;
   readonly #parts: PartsWriter;
-  /** Of an earlier run. */
+  /** Key of the collection that an earlier run left incomplete. */
   readonly #begun: string | undefined;
-  /** Keys of an earlier run, and those that came in parts. */
+  /** Number of keys that `filler` does not count: those of earlier runs and large collections. */
   #otherCount: number;
-  /** Comes after what the filler has. */
+  /** Pending part, which must be written after the operations in `filler`. */
   #part: PendingPart | undefined;
   #skippedParts = 0;
-  /** Keys since the last end line, or the beginning. */
+  /** Number of keys since the last end line or the start of the input. */
   #countOfExport: number;
   #ended = false;
-  /** Lines whose value was taken for the text of a number, true, false or null. */
+  /** Number of string values that were read as the JSON text of a number, boolean or null. */
   #guesses = 0;
   #firstGuess = "";
 
@@ -161,13 +161,13 @@ class Import {
     return this.#otherCount + this.filler.made + this.filler.skipped;
   }
 
-  /** The key whose value has some of its items. */
+  /** Key of the collection that is partly written, if any. */
   get openKey(): string | undefined {
     const key = this.#parts.openKey;
     return key === undefined ? undefined : keyText(key);
   }
 
-  /** Takes a line; true when it is time to flush. Throws Exit. */
+  /** Parses and queues a line. Returns true if the caller should flush. Throws `Exit`. */
   take({ text, number }: Line): boolean {
     if (text.trim() === "") return false;
     try {
@@ -190,7 +190,7 @@ class Import {
     return this.filler.isFull;
   }
 
-  /** The last line of an export; another export may follow it. */
+  /** Handles the end line of an export, which another export may follow. */
   #isEnd({ members }: LineDocument): boolean {
     const { done, key, key64, count } = members;
     if (done !== true || key !== undefined || key64 !== undefined) return false;
@@ -233,11 +233,11 @@ class Import {
     };
   }
 
-  /** Sets what was taken. Throws Exit with the line that failed first. */
+  /** Writes the queued lines. Throws `Exit` for the first line that failed. */
   async flush(): Promise<void> {
     const next = this.#part;
     this.#part = undefined;
-    // Other lines have come: no more of it does.
+    // Other lines have followed, so an incomplete collection will get no more parts.
     if (next === undefined) await this.#parts.end();
     await this.filler.flush();
     if (next !== undefined) await this.#addPart(next);
@@ -255,7 +255,7 @@ class Import {
     if (!part.more) this.#otherCount++;
   }
 
-  /** What people should know of an import that has come to its end. */
+  /** Prints warnings after a completed import. */
   report(): void {
     const context = this.#context;
     const skipped = this.#skippedParts + this.filler.skipped;

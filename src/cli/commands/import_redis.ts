@@ -1,5 +1,6 @@
-// `import --redis`: the keys of a running Redis into the cluster, each database into its own, with the time that they have
-// left to live. Redis is only read from; what the cluster can't take stays where it is and is told of by name.
+// Implements `kv import --redis`: copies the keys of a running Redis server with SCAN, preserving
+// database numbers and remaining TTLs. It never writes to Redis, and reports the keys that it has
+// to skip.
 
 import { bytesFromLatin1, isUtf8, latin1FromBytes, utf8Bytes } from "../../base/bytes.ts";
 import { BYTES_TYPE, TEXT_TYPE } from "../../base/content_type.ts";
@@ -26,21 +27,21 @@ import { Filler } from "../gathering.ts";
 import { PartsWriter } from "../long_values.ts";
 import { Progress } from "../progress.ts";
 
-/** Keys that are read together: their values are in memory at once. */
+/** Number of keys read per batch. All their values are in memory together. */
 const KEYS_AT_ONCE = 100;
 const SCAN_COUNT = "1000";
-/** What a structure may take in Redis' memory: it is read whole, and is in memory here, too. */
+/** Maximum `MEMORY USAGE` of a collection, because each is read into memory completely. */
 const MEMORY_BYTES_MAX = 1024 * 1024 * 1024;
-/** Names that are told of what was left out for one reason. */
+/** Maximum number of skipped keys listed per reason. */
 const NAMES_TOLD = 10;
 
-/** A connection to the Redis that is read. One request in flight, however many commands it has. */
+/** Minimal Redis client for the source server, with one pipeline in flight at a time. */
 class Source implements Disposable {
   readonly #connection: Deno.TcpConn;
   readonly #parser = new ReplyParser();
   readonly #buffer = new Uint8Array(256 * 1024);
   readonly #early: Received[] = [];
-  /** The one that the address names; undefined: all. */
+  /** Database number in the address, or undefined to import all databases. */
   readonly database: string | undefined;
 
   private constructor(connection: Deno.TcpConn, database: string | undefined) {
@@ -48,7 +49,7 @@ class Source implements Disposable {
     this.database = database;
   }
 
-  /** Throws Exit if it can't be reached or does not let us in. */
+  /** Connects and authenticates. Throws `Exit` on failure. */
   static async open(address: string): Promise<Source> {
     const text = address.includes("://") ? address : `redis://${address}`;
     const url = URL.canParse(text) ? new URL(text) : undefined;
@@ -71,7 +72,10 @@ class Source implements Disposable {
     return source;
   }
 
-  /** Replies in the order of the commands; words are one character per byte. Throws Exit if the connection ends. */
+  /**
+   * Pipelines commands and returns their replies in order. Arguments have one character per byte.
+   * Throws `Exit` if the connection closes.
+   */
   async all(commands: readonly (readonly string[])[]): Promise<Received[]> {
     const text = commands.map((words) =>
       `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join("")}`
@@ -88,7 +92,7 @@ class Source implements Disposable {
     return this.#early.splice(0, commands.length);
   }
 
-  /** One reply. Throws Exit if it is an error. */
+  /** Runs one command and returns its reply. Throws `Exit` on an error reply. */
   async one(words: readonly string[]): Promise<Received> {
     const [reply] = await this.all([words]);
     if (!(reply instanceof ServerError)) return reply;
@@ -106,11 +110,11 @@ export interface RedisImportOptions {
   readonly ifAbsent?: boolean;
 }
 
-/** What is copied from where to where. */
+/** A source database and its destination. */
 interface Part {
-  /** In the Redis; undefined: the connection is there already. */
+  /** Database to select in Redis, or undefined if it is already selected. */
   readonly from: string | undefined;
-  /** In the cluster. */
+  /** Database number in the cluster. */
   readonly to: number;
   readonly keys: number;
 }
@@ -145,7 +149,9 @@ export async function importFromRedis(
   run.report();
 }
 
-/** The database that was asked for, which becomes the first one; or all, each by its number. */
+/**
+ * Plans the copy. A database in the address maps to database 0; otherwise all keep their numbers.
+ */
 async function partsOf(source: Source, run: RedisImport): Promise<Part[]> {
   if (source.database !== undefined) {
     await source.one(["SELECT", source.database]);
@@ -153,7 +159,7 @@ async function partsOf(source: Source, run: RedisImport): Promise<Part[]> {
   }
   const [info] = await source.all([["INFO"]]);
   const told = typeof info === "string" ? info : "";
-  // A node of a Redis cluster has a part of the keys; one of ours, which looks like one, has all.
+  // A Redis Cluster node has only some keys. A Pontoon node reports cluster mode but serves all.
   if (/^cluster_enabled:1/m.test(told) && !/^pontoon_version:/m.test(told)) {
     run.note(
       "This Redis is one node of a cluster: only its own keys are copied. Import from each master",
@@ -179,7 +185,7 @@ function latin1(text: string): string {
   return Array.from(utf8Bytes(text), (byte) => String.fromCharCode(byte)).join("");
 }
 
-/** How a structure is read whole, and what its reply is made into. */
+/** For each collection type, the command that reads all of it and the parser of the reply. */
 const STRUCTURES: Readonly<
   Record<Kind, { request(key: string): string[]; structure(reply: string[]): ShortStructure }>
 > = {
@@ -210,13 +216,13 @@ function scoreOf(text: string): number {
   return text === "inf" ? Infinity : text === "-inf" ? -Infinity : Number(text);
 }
 
-/** What a key of the Redis holds, as the cluster keeps it. */
+/** A Redis key with its value in Pontoon's encoding. */
 interface Found {
   readonly key: string;
   readonly value: Uint8Array<ArrayBuffer>;
   readonly contentType: string;
   readonly ttlMs: number;
-  /** In place of the value if that would be too long for any cluster. */
+  /** The parsed collection, set instead of `value` if it exceeds the hard value size limit. */
   readonly structure?: ShortStructure;
 }
 
@@ -226,13 +232,13 @@ interface PutOperation extends Extract<BatchOperation, { readonly op: "put" }> {
   readonly contentType: string;
 }
 
-/** Undefined for strings. */
+/** Decodes the collection in a put. Returns undefined for a string. */
 function structureOf({ value, contentType }: PutOperation): ShortStructure | undefined {
   const kind = kindOf(contentType);
   return kind && decodeStructure(kind, latin1FromBytes(value));
 }
 
-/** Why keys are left out. */
+/** Reasons for skipping keys, worded to follow "N keys". */
 const REASONS = {
   form: "hold what the cluster has no form for",
   size: "hold more than a value may have in one string or member",
@@ -246,10 +252,10 @@ class RedisImport {
   readonly #source: Source;
   readonly #ifAbsent: boolean;
   readonly #filler: Filler;
-  /** Those that came in parts. */
+  /** Number of large collections written in parts. */
   #longCount = 0;
   #longPresent = 0;
-  /** Keys of the cluster, as far as they are told, and how many there are. */
+  /** Count and first names of the skipped keys, by reason. */
   readonly #leftOut = {
     form: { count: 0, names: [] as string[] },
     size: { count: 0, names: [] as string[] },
@@ -279,7 +285,9 @@ class RedisImport {
     if (names.length < NAMES_TOLD) names.push(keyText(textOf(bytes) ?? bytes));
   }
 
-  /** Copies what the keys hold now. Throws Exit with the key that failed first. */
+  /**
+   * Reads the keys and queues their current values. Throws `Exit` for the first key that failed.
+   */
   async take(database: number, keys: readonly string[]): Promise<void> {
     const prefix = prefixOfDatabase(database);
     const fit = keys.filter((key) => {
@@ -299,14 +307,14 @@ class RedisImport {
     if (this.#filler.isFull) await this.flush();
   }
 
-  /** Sets what was taken. Throws Exit with the key that failed first. */
+  /** Writes the queued keys. Throws `Exit` for the first key that failed. */
   async flush(): Promise<void> {
     const refused: PutOperation[] = [];
     const isTooLarge = (operation: BatchOperation, { code }: PontoonError) => {
       return code === "value-too-large" && refused.push(operation as PutOperation) > 0;
     };
     await this.#filler.flush(isTooLarge);
-    // A value that is much too long has those refused that went with it.
+    // An oversized value can get its whole request rejected, so retry each value individually.
     for (const operation of refused.splice(0)) {
       this.#filler.add(operation, 0);
       await this.#filler.flush(isTooLarge);
@@ -314,7 +322,9 @@ class RedisImport {
     for (const operation of refused) await this.#putLong(operation, structureOf(operation));
   }
 
-  /** Sets a structure in parts. One member may be too long even so, and strings have none. */
+  /**
+   * Writes a collection in parts. Skips an oversized string, or a collection with such a member.
+   */
   async #putLong(
     { key, contentType, ttlMs }: PutOperation,
     structure: ShortStructure | undefined,
@@ -344,7 +354,7 @@ class RedisImport {
     }
   }
 
-  /** Keys that are gone by now are left out, and noted those that hold something else, or too much. */
+  /** Reads the keys. Omits deleted keys, and records unsupported or oversized keys as skipped. */
   async #read(prefix: string, keys: readonly string[]): Promise<Found[]> {
     const source = this.#source;
     const asked = await source.all(keys.flatMap((key) => [["STRLEN", key], ["PTTL", key]]));
@@ -377,7 +387,7 @@ class RedisImport {
       const reply = kind in STRUCTURES
         ? (await source.all([STRUCTURES[kind as Kind].request(one.key)]))[0]
         : undefined;
-      // A module's value, or a key that has become something else since.
+      // The key has a module type, or its type has changed since `TYPE`.
       if (!Array.isArray(reply)) this.#leaveOut("form", prefix + one.key);
       else found.push({ ...one, ...asStructure(kind as Kind, reply as string[]) });
     }

@@ -1,4 +1,5 @@
-// `top`: the cluster live in a terminal: throughput, latency, leaders, lag. Plain lines without one.
+// Implements `kv top`: a live terminal view of throughput, latency, leaders and replication lag.
+// Without a terminal it prints one line per sample.
 
 import type { Command } from "commander";
 import type { ClusterView, Kv } from "../../client/mod.ts";
@@ -16,7 +17,7 @@ import {
   screenLines,
 } from "../top_view.ts";
 
-/** Read once a look, to see what a linearizable read takes. It need not exist. */
+/** Key that each sample reads to measure linearizable read latency. It need not exist. */
 const PROBE_KEY = "kv-top/probe";
 const INTERVAL_MS_MIN = 200;
 const ENTER_SCREEN = "\x1b[?1049h\x1b[?25l";
@@ -103,7 +104,7 @@ function screen(context: Context, history: readonly Figures[]): string[] {
   });
 }
 
-/** Draws over what is there, line by line, so that nothing flickers. */
+/** Overwrites the screen line by line instead of clearing it, which would flicker. */
 function draw(context: Context, history: readonly Figures[]): void {
   const lines = screen(context, history).map((line) => `${line}\x1b[K`);
   context.io.out.write(`\x1b[H${lines.join("\r\n")}\x1b[J`);

@@ -1,4 +1,4 @@
-// `put`, `del`, `txn`, `batch`: single changes, atomic ones, many independent ones.
+// Implements the write commands `kv put`, `kv del`, `kv txn` and `kv batch`.
 
 import type { Command } from "commander";
 import type {
@@ -33,9 +33,9 @@ import { type RangeOptions, selectorOf } from "./read.ts";
 const BATCH_SIZE = 500;
 const OPERATIONS = Object.entries(OPERATION_HELP)
   .map(([op, members]) => `  ${op.padEnd(12)} ${members}`).join("\n");
-/** Of a transaction, whose values may be base64. */
+/** Size limit for a transaction's JSON, with headroom for base64 values. */
 const DOCUMENT_SIZE_BYTES_MAX = 2 * TXN_SIZE_BYTES_MAX;
-/** Before every node is upgraded, and of the first release. */
+/** Error codes of clusters without range deletion: a low feature level, or the first release. */
 const CANNOT_CLEAR: ReadonlySet<string> = new Set(["feature-level", "method-not-allowed"]);
 
 export function addWriteCommands(program: Command, run: Run): void {
@@ -179,7 +179,7 @@ async function remove(context: Context, names: string[], options: RemoveOptions)
   if (deleted === 0 && !ranged) throw new Exit(EXIT.notFound);
 }
 
-/** Where the cluster can't clear a range yet, its keys are listed and removed. */
+/** Deletes a range. Falls back to listing and deleting keys if the cluster lacks range deletion. */
 async function clearRange(
   context: Context,
   kv: Kv,
@@ -218,7 +218,7 @@ async function removeKeys(context: Context, kv: Kv, keys: readonly Key[]): Promi
   return deleted;
 }
 
-/** A file, or standard input for "-". */
+/** Opens a file, or standard input for "-". */
 async function streamOf(context: Context, file: string): Promise<ReadableStream<Uint8Array>> {
   return file === "-" ? context.io.stdin() : (await Deno.open(file)).readable;
 }
@@ -287,7 +287,7 @@ function txnText(result: TxnOperationResult): string {
   }
 }
 
-/** @param waiting operations before it that are not run if this line can't be read */
+/** Parses a batch line. `waiting` counts the queued operations that an error here discards. */
 function operationOf(text: string, number: number, waiting: number): BatchOperation {
   try {
     return batchOperationOf(text);

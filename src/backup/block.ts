@@ -71,7 +71,7 @@ function checksumOf(header: Uint8Array, payload: Uint8Array): number {
 /** Encodes a block's header and payload. */
 export function encodeBlock(block: Block): Uint8Array<ArrayBuffer> {
   const { type, partition, run, sequence, payload } = block;
-  assert(payload.length <= BLOCK_PAYLOAD_SIZE_BYTES_MAX, "a block's payload is bounded");
+  assert(payload.length <= BLOCK_PAYLOAD_SIZE_BYTES_MAX, "block payload exceeds the size limit");
   const bytes = new Uint8Array(BLOCK_HEADER_SIZE_BYTES + payload.length);
   const view = new DataView(bytes.buffer);
   bytes.set(MAGIC);
@@ -132,22 +132,24 @@ export class BlockReader {
     const header = this.#joined(BLOCK_HEADER_SIZE_BYTES).subarray(0, BLOCK_HEADER_SIZE_BYTES);
     const view = new DataView(header.buffer, header.byteOffset, header.byteLength);
     if (!bytesEqual(header.subarray(0, MAGIC.length), MAGIC)) {
-      throw this.#damage("it does not begin as a block does");
+      throw this.#damage("bad magic number");
     }
     const length = view.getUint32(18);
-    if (length > BLOCK_PAYLOAD_SIZE_BYTES_MAX) throw this.#damage(`it claims ${length} bytes`);
+    if (length > BLOCK_PAYLOAD_SIZE_BYTES_MAX) {
+      throw this.#damage(`payload length of ${length} bytes exceeds the limit`);
+    }
     const sizeBytes = BLOCK_HEADER_SIZE_BYTES + length;
     if (this.#buffered < sizeBytes) return undefined;
     const bytes = this.#joined(sizeBytes);
     const payload = bytes.slice(BLOCK_HEADER_SIZE_BYTES, sizeBytes);
     if (checksumOf(header, payload) !== view.getUint32(CHECKSUM_OFFSET)) {
-      throw this.#damage("its checksum does not hold");
+      throw this.#damage("checksum mismatch");
     }
     const [type, flags] = [header[4], header[5]];
     const sequence = view.getUint32(14);
-    if (sequence !== this.#sequence) throw this.#damage(`it says that it is number ${sequence}`);
+    if (sequence !== this.#sequence) throw this.#damage(`unexpected sequence number ${sequence}`);
     if (!isBlockType(type) || flags !== 0) {
-      throw this.#damage(`a newer program wrote it: type ${type}, flags ${flags}`);
+      throw this.#damage(`written by a newer version (type ${type}, flags ${flags})`);
     }
     const [partition, run] = [view.getUint32(6), view.getUint32(10)];
     this.#parts[0] = bytes.subarray(sizeBytes);

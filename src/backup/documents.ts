@@ -103,13 +103,13 @@ export function encodeDocument(document: unknown): Uint8Array<ArrayBuffer> {
 type Fields = Record<string, unknown>;
 
 function fail(what: string): never {
-  throw new CodecError(`Cannot read a backup's document: ${what}`);
+  throw new CodecError(`Cannot decode backup metadata: ${what}`);
 }
 
 function fieldsOf(value: unknown, what: string): Fields {
   return typeof value === "object" && value !== null && !Array.isArray(value)
     ? value as Fields
-    : fail(`${what} is no object`);
+    : fail(`${what} is not an object`);
 }
 
 function parse(payload: Uint8Array): Fields {
@@ -125,23 +125,23 @@ function integer(fields: Fields, name: string): number {
   const value = fields[name];
   return Number.isSafeInteger(value) && (value as number) >= 0
     ? value as number
-    : fail(`${name} is no whole number`);
+    : fail(`${name} is not a non-negative integer`);
 }
 
 function text(fields: Fields, name: string, pattern = /^/): string {
   const value = fields[name];
-  return typeof value === "string" && pattern.test(value) ? value : fail(`${name} is wrong`);
+  return typeof value === "string" && pattern.test(value) ? value : fail(`${name} is invalid`);
 }
 
 function list(fields: Fields, name: string): unknown[] {
   const value = fields[name];
-  return Array.isArray(value) ? value : fail(`${name} is no list`);
+  return Array.isArray(value) ? value : fail(`${name} is not an array`);
 }
 
 function checkVersion(fields: Fields): number {
   const version = integer(fields, "formatVersion");
   if (version === BACKUP_FORMAT_VERSION) return version;
-  return fail(`format version ${version}; this program knows ${BACKUP_FORMAT_VERSION}`);
+  return fail(`unsupported format version ${version} (expected ${BACKUP_FORMAT_VERSION})`);
 }
 
 function contentPart(value: unknown, name: string): ContentPart {
@@ -167,7 +167,7 @@ export function decodeHeader(payload: Uint8Array): FileHeader {
     partitions: list(fields, "partitions").map((item) => {
       const one = fieldsOf(item, "a partition");
       const slots = list(one, "slots").map((pair): [number, number] => {
-        const ends = Array.isArray(pair) ? pair : fail("slots are no pair");
+        const ends = Array.isArray(pair) ? pair : fail("a slot range is not a pair");
         return [integer({ start: ends[0] }, "start"), integer({ end: ends[1] }, "end")];
       });
       return { partition: integer(one, "partition"), slots };

@@ -81,7 +81,7 @@ export class Context {
   get endpoints(): string[] {
     const text = this.options.endpoints ?? this.io.env("PONTOON_ENDPOINTS") ?? ENDPOINTS_DEFAULT;
     const endpoints = text.split(",").map((part) => part.trim()).filter((part) => part !== "");
-    if (endpoints.length === 0) throw usage("--endpoints names no address");
+    if (endpoints.length === 0) throw usage("--endpoints must list at least one address");
     return endpoints;
   }
 

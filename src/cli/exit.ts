@@ -16,13 +16,13 @@ export type ExitCode = typeof EXIT[keyof typeof EXIT];
 
 /** Help section that documents the exit codes. */
 export const EXIT_HELP = `Exit codes
-  0  done
+  0  success
   1  error
-  2  wrong usage
-  3  there is no such key or member
-  4  conflict: a condition did not hold, nothing was done
-  5  unavailable: nothing was done, try again
-  6  outcome unknown: it may have been done, or may yet be`;
+  2  invalid usage
+  3  key or member not found
+  4  conflict: a condition failed and nothing was applied
+  5  unavailable: nothing was applied, try again
+  6  outcome unknown: the operation may have been applied, or may be applied later`;
 
 /** An error that terminates a command with a specific exit code. */
 export class Exit extends Error {
@@ -61,6 +61,6 @@ export function messageOf(error: unknown): string {
     return error instanceof Error ? error.message : String(error);
   }
   return error.outcome === "unknown"
-    ? `${error.message}\nIts outcome is unknown: it may have been done, or may yet be.`
+    ? `${error.message}\nThe outcome is unknown: the operation may have been applied, or may be applied later.`
     : error.message;
 }

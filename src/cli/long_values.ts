@@ -111,7 +111,7 @@ export class PartsWriter {
       if (!ifAbsent) await this.#kv.delete(key, options);
     } else if (this.#isLeft) return false;
     else if (this.#open === undefined || latin1OfKey(this.#open.key) !== latin1OfKey(key)) {
-      throw new TypeError(`part ${part} has no part before it`);
+      throw new TypeError(`part ${part} does not follow an earlier part`);
     }
     const ifRevision = isFirst ? 0 : this.#open!.revision;
     const added = await this.#kv.addItems(key, items, {
@@ -123,7 +123,7 @@ export class PartsWriter {
     this.#isLeft = !added.ok && isFirst;
     this.#open = added.ok && more ? { key, revision: added.revision } : undefined;
     if (added.ok || isFirst) return added.ok;
-    throw new PontoonError("Another client writes to the same key", {
+    throw new PontoonError("Another client is writing to the same key", {
       code: "condition-failed",
       outcome: "none",
       retryable: false,

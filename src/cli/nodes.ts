@@ -69,11 +69,11 @@ async function askAt<T>(
     if (status === 200 || status === 503 && path.startsWith("/health")) {
       return { endpoint, body: JSON.parse(text) as T, status, durationMs: took() };
     }
-    return { endpoint, status, error: `it answers ${status}${detailOf(text)}`, durationMs: took() };
+    return { endpoint, status, error: `status ${status}${detailOf(text)}`, durationMs: took() };
   } catch (error) {
     const words = error instanceof Error && error.name === "TimeoutError"
-      ? "no answer in time"
-      : "it does not answer";
+      ? "timed out"
+      : "no response";
     return { endpoint, status: 0, error: words, durationMs: took() };
   }
 }

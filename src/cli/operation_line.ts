@@ -17,12 +17,12 @@ export interface LineDocument {
 /** Returns advice for common mistakes that make a line invalid JSON, or an empty string. */
 function hintOf(text: string): string {
   if (/^\s*[[\]]|^\s*\{.*\}\s*,\s*$/.test(text)) {
-    return "each line is one document, without a list around them: jq -c '.[]' FILE makes such lines";
+    return "expected one object per line, without an enclosing array: convert with jq -c '.[]' FILE";
   }
   if (/^\s*\{\s*$|^\s*"[^"]*"\s*:|^\s*\}/.test(text)) {
-    return "each document stands on one line: jq -c . FILE makes such lines";
+    return "each object must be on one line: convert with jq -c . FILE";
   }
-  if (/[\u201c\u201d\u201e\u00ab\u00bb]/.test(text)) return 'JSON has straight quotes: "';
+  if (/[\u201c\u201d\u201e\u00ab\u00bb]/.test(text)) return 'JSON needs straight quotes: "';
   return "";
 }
 
@@ -38,8 +38,8 @@ export function parseDocument(text: string): LineDocument {
   if (typeof members === "object" && members !== null && !Array.isArray(members)) {
     return { text, members: members as Members };
   }
-  const hint = hintOf(text) || reason || "it takes an object";
-  throw new TypeError(`it is no JSON document: ${hint}`);
+  const hint = hintOf(text) || reason || "got another JSON value";
+  throw new TypeError(`not a JSON object: ${hint}`);
 }
 
 /** Throws `TypeError` if the line has a field that is not in `known`. */
@@ -47,7 +47,7 @@ export function assertKnown({ members }: LineDocument, known: readonly string[])
   const unknown = Object.keys(members).find((name) => !known.includes(name));
   if (unknown === undefined) return;
   throw new TypeError(
-    `there is no member ${JSON.stringify(unknown)}; there are ${known.join(", ")}`,
+    `unknown field ${JSON.stringify(unknown)}; expected ${known.join(", ")}`,
   );
 }
 
@@ -61,8 +61,8 @@ function memberOf<T extends "string" | "number">(
   if (value === undefined || typeof value === type) {
     return value as (T extends "string" ? string : number) | undefined;
   }
-  const what = type === "string" ? "text in quotes" : "a number";
-  throw new TypeError(`${name} takes ${what}: got ${JSON.stringify(value)}`);
+  const what = type === "string" ? "a string" : "a number";
+  throw new TypeError(`${name} must be ${what}: got ${JSON.stringify(value)}`);
 }
 
 /** Parses `key` or `key64`. Throws `TypeError`. */
@@ -70,7 +70,7 @@ export function keyOf(document: LineDocument): Key {
   const key = memberOf(document, "key", "string");
   const key64 = memberOf(document, "key64", "string");
   if ((key === undefined) === (key64 === undefined)) {
-    throw new TypeError("it needs either key or key64");
+    throw new TypeError("exactly one of key and key64 is required");
   }
   return key ?? bytesOfBase64(key64!);
 }
@@ -80,7 +80,7 @@ export function ttlMsOf(document: LineDocument): number | undefined {
   const ttlMs = memberOf(document, "ttlMs", "number");
   const ttl = memberOf(document, "ttl", "number");
   if (ttl === undefined) return ttlMs;
-  if (ttlMs !== undefined) throw new TypeError("it takes either ttl or ttlMs");
+  if (ttlMs !== undefined) throw new TypeError("ttl cannot be combined with ttlMs");
   return ttl * 1000;
 }
 
@@ -90,7 +90,7 @@ export function partOf(
 ): { readonly part: number; readonly more: boolean } | undefined {
   if (part === undefined) return undefined;
   if (!Number.isSafeInteger(part) || part as number < 1 || typeof more !== "boolean") {
-    throw new TypeError("part is a whole number from 1 on, and comes with more, true or false");
+    throw new TypeError("part must be a positive integer, and more must be true or false");
   }
   return { part: part as number, more };
 }
@@ -124,20 +124,20 @@ export function valueOf(document: LineDocument, jsonStrings: JsonStrings): LineV
   const encoding = memberOf(document, "encoding", "string");
   const isJson = given !== undefined && isJsonType(given);
   if ("json" in members === ("value" in members)) {
-    throw new TypeError("it needs either value or json");
+    throw new TypeError("exactly one of value and json is required");
   }
   const name = "json" in members ? "json" : "value";
   const { [name]: value } = members;
   if (name === "json" || typeof value !== "string") {
     if (given !== undefined && !isJson) {
       throw new TypeError(
-        `${name} is JSON, but contentType says ${given}: give it as text in quotes`,
+        `${name} is JSON, but contentType is ${given}: give the value as a string`,
       );
     }
-    if (encoding !== undefined) throw new TypeError("encoding belongs to a value in quotes");
+    if (encoding !== undefined) throw new TypeError("encoding applies only to a string value");
     if (name === "value" && value === null && !isJson) {
       throw new TypeError(
-        'value is null: for the JSON value null, say "contentType":"application/json"',
+        'value is null: to store JSON null, add "contentType":"application/json"',
       );
     }
     return { value: exact(document, name), contentType: given ?? JSON_TYPE, isGuess: false };
@@ -151,7 +151,7 @@ export function valueOf(document: LineDocument, jsonStrings: JsonStrings): LineV
     case undefined:
       break;
     default:
-      throw new TypeError(`encoding takes base64 or json: got ${JSON.stringify(encoding)}`);
+      throw new TypeError(`encoding must be base64 or json: got ${JSON.stringify(encoding)}`);
   }
   if (!isJson) return plain;
   if (jsonStrings === "value") return { ...plain, value: exact(document, name) };
@@ -160,7 +160,7 @@ export function valueOf(document: LineDocument, jsonStrings: JsonStrings): LineV
     parsed = JSON.parse(value);
   } catch {
     throw new TypeError(
-      `contentType says ${given}, but value is not the text of JSON: for a JSON string give "json" in its place`,
+      `contentType is ${given}, but value is not JSON text: to store a JSON string, use "json" instead`,
     );
   }
   return {
@@ -182,7 +182,7 @@ const OPERATION_MEMBERS: Readonly<Record<string, readonly string[]>> = {
 export function batchOperationOf(text: string): BatchOperation {
   const document = parseDocument(text);
   const op = memberOf(document, "op", "string") ?? "";
-  if (!Object.hasOwn(OPERATION_MEMBERS, op)) throw new TypeError("op is get, put or delete");
+  if (!Object.hasOwn(OPERATION_MEMBERS, op)) throw new TypeError("op must be get, put or delete");
   assertKnown(document, OPERATION_MEMBERS[op]);
   const key = keyOf(document);
   if (op === "get") return { op, key };

@@ -5,28 +5,28 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 /** Parses a non-negative integer. */
 export function parseCount(text: string): number {
   if (/^\d{1,15}$/.test(text)) return Number(text);
-  throw new InvalidArgumentError("It takes a whole number from 0.");
+  throw new InvalidArgumentError("Expected a non-negative integer.");
 }
 
 /** Parses a positive integer. */
 export function parsePositive(text: string): number {
   const count = parseCount(text);
   if (count > 0) return count;
-  throw new InvalidArgumentError("It takes a whole number from 1.");
+  throw new InvalidArgumentError("Expected a positive integer.");
 }
 
 export function consistencyOption(): Option {
-  return new Option("--consistency <kind>", "linearizable, or stale: the nearest replica answers")
+  return new Option("--consistency <kind>", "read consistency; stale reads use the nearest replica")
     .choices(["linearizable", "stale"]).default("linearizable");
 }
 
 export function maxStalenessOption(): Option {
-  return new Option("--max-staleness <duration>", "with stale: the answer is at most so old");
+  return new Option("--max-staleness <duration>", "maximum age of a stale read");
 }
 
 /** Adds `--prefix`, `--start` and `--end`. */
 export function addRangeOptions(command: Command): void {
-  command.option("--prefix <prefix>", "keys that begin so")
-    .option("--start <key>", "from this key on")
-    .option("--end <key>", "up to this key, without it");
+  command.option("--prefix <prefix>", "only keys with this prefix")
+    .option("--start <key>", "start of the range, inclusive")
+    .option("--end <key>", "end of the range, exclusive");
 }

@@ -22,14 +22,14 @@ import type { Io } from "./io.ts";
 const EXAMPLES = `
 ${EXIT_HELP}
 
-Begin with
+Getting started
   kv put greeting hello
   kv get greeting
   kv scan
   kv top
 
-PONTOON_ENDPOINTS names the cluster for every command; one node of it is enough. "kv COMMAND --help" tells
-more about each. In this repository kv is: deno task kv`;
+PONTOON_ENDPOINTS sets the cluster for every command; one node is enough. Run "kv COMMAND --help"
+for details. In this repository, run kv as: deno task kv`;
 
 /** Builds the commander program with all commands registered. */
 export function createProgram(io: Io): Command {
@@ -44,23 +44,23 @@ export function createProgram(io: Io): Command {
     }
   };
   program
-    .description("The command line of Pontoon, a partitioned, linearizable key-value store.")
+    .description("Command-line client for Pontoon, a partitioned, linearizable key-value store.")
     .option(
       "-e, --endpoints <urls>",
-      "nodes to begin with, separated by commas [PONTOON_ENDPOINTS, or this machine's ports 7001 to 7003]",
+      "comma-separated seed nodes [PONTOON_ENDPOINTS, or local ports 7001 to 7003]",
     )
     .addOption(
-      new Option("-o, --output <form>", "for people, for programs, or bare")
+      new Option("-o, --output <form>", "output format")
         .choices(["table", "json", "raw"]),
     )
-    .option("--timeout <duration>", "time of one operation, retries included [10s]")
-    .option("--token-file <file>", "holds the token that the cluster asks for [PONTOON_TOKEN]")
-    .option("--key64", "keys are given in base64url, for bytes that are no text")
-    .option("-v, --verbose", "tell every attempt on standard error")
+    .option("--timeout <duration>", "timeout per operation, including retries [10s]")
+    .option("--token-file <file>", "file that contains the bearer token [PONTOON_TOKEN]")
+    .option("--key64", "read key arguments as base64url, for binary keys")
+    .option("-v, --verbose", "log every attempt to standard error")
     .version(PONTOON_VERSION, "-V, --version", "print the version")
-    .helpCommand("help [command]", "explain a command")
+    .helpCommand("help [command]", "show help for a command")
     .addHelpText("after", EXAMPLES)
-    .showHelpAfterError('("kv --help" shows what there is)')
+    .showHelpAfterError('(run "kv --help" for usage)')
     .configureHelp({ showGlobalOptions: true, sortSubcommands: false });
   addReadCommands(program, run);
   addWriteCommands(program, run);

@@ -15,7 +15,7 @@ export function readState<T>(file: string): T | undefined {
 export function stateToResume<T>(file: string): T {
   const state = readState<T>(file);
   if (state !== undefined) return state;
-  throw new Exit(EXIT.error, `There is nothing to resume: ${file} does not exist`);
+  throw new Exit(EXIT.error, `Cannot resume: ${file} does not exist`);
 }
 
 /** Replaces the checkpoint by renaming, so a process crash leaves the old or the new state. */

@@ -155,8 +155,8 @@ export function screenLines(history: readonly Figures[], options: ScreenOptions)
   const sick = now.partitions.filter(({ health }) => health !== "ok").length;
   const well = down === 0 && sick === 0;
   const state = well
-    ? paint(GREEN, "● well")
-    : paint(RED, `● ${down} of ${now.nodes.length} nodes down, ${sick} partitions not well`);
+    ? paint(GREEN, "● healthy")
+    : paint(RED, `● ${down} of ${now.nodes.length} nodes down, ${sick} partitions unhealthy`);
   const left = `pontoon  epoch ${now.epoch}  `;
   const lines = [
     `${paint(BOLD, "pontoon")}${left.slice(7)}${state}  ${paint(DIM, options.clock)}`,
@@ -173,7 +173,7 @@ export function screenLines(history: readonly Figures[], options: ScreenOptions)
     figure(
       "entries",
       `${grouped(now.entriesPerSecond)}/s`,
-      `highest ${grouped(Math.max(...rates))}/s`,
+      `peak ${grouped(Math.max(...rates))}/s`,
       rates,
     ),
     figure(

@@ -36,7 +36,7 @@ function joined(blocks: readonly Block[]): Uint8Array<ArrayBuffer> {
   return new Uint8Array(blocks.flatMap((block) => [...encodeBlock(block)]));
 }
 
-Deno.test("blocks come out as they went in, however the stream is cut", () => {
+Deno.test("blocks round-trip regardless of how the stream is chunked", () => {
   const random = randomFrom("blocks");
   const blocks = [0, 1, 100, 5000].map((size, i) => blockOf(i, size));
   const bytes = joined(blocks);
@@ -54,7 +54,7 @@ Deno.test("blocks come out as they went in, however the stream is cut", () => {
   }
 });
 
-Deno.test("every flipped bit of a block is noticed, and named by block and byte", () => {
+Deno.test("every single-bit error is detected and reported with its block and offset", () => {
   const blocks = [blockOf(0, 20), blockOf(1, 9)];
   const bytes = joined(blocks);
   const second = BLOCK_HEADER_SIZE_BYTES + 20;
@@ -76,12 +76,12 @@ Deno.test("every flipped bit of a block is noticed, and named by block and byte"
   }
 });
 
-Deno.test("a block that is lost, doubled or moved is noticed", () => {
+Deno.test("a missing, duplicated or reordered block is detected", () => {
   const [a, b, c] = [blockOf(0, 5), blockOf(1, 5), blockOf(2, 5)];
   for (const wrong of [[a, c], [a, a], [b, a, c], [b]]) {
     const reader = new BlockReader();
     reader.push(joined(wrong));
-    assertThrows(() => readAll(reader), CodecError, "it says that it is number");
+    assertThrows(() => readAll(reader), CodecError, "unexpected sequence number");
   }
 });
 
@@ -112,7 +112,7 @@ const RECORDS: readonly RecordView[] = [
   },
 ];
 
-Deno.test("records and changes come out as they went in", () => {
+Deno.test("records and changes round-trip", () => {
   const writer = new BytesWriter();
   for (const record of RECORDS) writeRecord(writer, record);
   assertEquals(decodeRecords(writer.take()), RECORDS);
@@ -135,7 +135,7 @@ Deno.test("records and changes come out as they went in", () => {
   }
 });
 
-Deno.test("documents of another version, or with something missing, are refused by name", () => {
+Deno.test("metadata with an unknown version or an invalid field is rejected with the reason", () => {
   const begin = {
     formatVersion: 1,
     partition: 1,
@@ -149,11 +149,11 @@ Deno.test("documents of another version, or with something missing, are refused 
   };
   assertEquals(decodeBegin(encodeDocument(begin)), begin);
   const broken: [unknown, string][] = [
-    [{ ...begin, formatVersion: 2 }, "format version 2; this program knows 1"],
+    [{ ...begin, formatVersion: 2 }, "unsupported format version 2 (expected 1)"],
     [{ ...begin, applied: -1 }, "applied"],
     [{ ...begin, copy: "../x" }, "copy"],
-    [[], "it is no object"],
-    [null, "it is no object"],
+    [[], "it is not an object"],
+    [null, "it is not an object"],
   ];
   for (const [document, words] of broken) {
     assertThrows(() => decodeBegin(encodeDocument(document)), CodecError, words);

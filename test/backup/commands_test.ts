@@ -79,7 +79,7 @@ async function fill(cluster: LoopbackCluster, count: number): Promise<void> {
   await put(cluster, "🛶 {t}/é%2F", "ünïcödé \u0000", { ttlMs: TTL_MS });
 }
 
-Deno.test("a backup is restored to the byte, with content types and times to live", async () => {
+Deno.test("a restore preserves bytes, content types and TTLs", async () => {
   using folder = new Folder();
   await using source = new LoopbackCluster("source");
   await using target = new LoopbackCluster("target");
@@ -102,10 +102,10 @@ Deno.test("a backup is restored to the byte, with content types and times to liv
   await put(target, "bytes", "changed");
   const differs = await kv(target, "verify", file, "--cluster");
   assertEquals(differs.code, 1);
-  assertStringIncludes(differs.err, "holds something else, in keys that don't expire");
+  assertStringIncludes(differs.err, "differs from the backup in keys without a TTL");
 });
 
-Deno.test("a target that holds keys is refused, unless they may be replaced", async () => {
+Deno.test("restore needs --merge for a non-empty target, and backup needs --force for an existing file", async () => {
   using folder = new Folder();
   await using source = new LoopbackCluster("source");
   await using target = new LoopbackCluster("target");
@@ -116,7 +116,7 @@ Deno.test("a target that holds keys is refused, unless they may be replaced", as
   await good(source, "backup", file);
   const refused = await kv(target, "restore", file);
   assertEquals([refused.code, seen(target).size], [4, 2]);
-  assertStringIncludes(refused.err, "holds 2 keys; --merge");
+  assertStringIncludes(refused.err, "holds 2 keys; use --merge");
   await good(target, "restore", file, "--merge");
   await good(target, "restore", file, "--merge");
   const values = [...seen(target).values()].map((one) => (one as { value: string }).value);
@@ -126,10 +126,14 @@ Deno.test("a target that holds keys is refused, unless they may be replaced", as
   assertStringIncludes(again.err, "exists");
   await good(source, "backup", file, "--force");
   assertEquals((await kv(source, "backup", folder.file("none"), "--resume")).code, 1);
-  assertEquals((await kv(source, "backup", file, "--resume")).code, 4, "it is finished");
+  assertEquals(
+    (await kv(source, "backup", file, "--resume")).code,
+    4,
+    "the backup is already complete",
+  );
 });
 
-Deno.test("a stream that breaks off is taken up behind what has arrived", async () => {
+Deno.test("a broken dump stream resumes after the last key received", async () => {
   using folder = new Folder();
   await using source = new LoopbackCluster("source");
   await fill(source, 600);
@@ -137,13 +141,13 @@ Deno.test("a stream that breaks off is taken up behind what has arrived", async 
   source.cut = (path) => path.includes("/copy") && cuts-- > 0 ? 450_000 : undefined;
   const file = folder.file("a.kvb");
   const { err } = await good(source, "backup", file);
-  assertStringIncludes(err, "trying again");
-  assert(source.asked.some((path) => path.includes("after64=")), "it went on");
+  assertStringIncludes(err, "retrying");
+  assert(source.asked.some((path) => path.includes("after64=")), "the dump was resumed");
   const { state } = scanBackup(file);
   assertEquals([...state.partitions.values()].map(({ run }) => run), [1, 1]);
 });
 
-Deno.test("a copy that its node has forgotten is made anew, and the old part does not count", async () => {
+Deno.test("a dump that its node has lost restarts, and the partial run is ignored", async () => {
   using folder = new Folder();
   await using source = new LoopbackCluster("source");
   await using target = new LoopbackCluster("target");
@@ -162,7 +166,7 @@ Deno.test("a copy that its node has forgotten is made anew, and the old part doe
   assertEquals(seen(target), seen(source));
 });
 
-Deno.test("a file cut off anywhere is finished by --resume, and refused until then", async () => {
+Deno.test("a file truncated at any offset is rejected until --resume completes it", async () => {
   const random = randomFrom("cut-off files");
   using folder = new Folder();
   await using source = new LoopbackCluster("source");
@@ -179,7 +183,7 @@ Deno.test("a file cut off anywhere is finished by --resume, and refused until th
     if (length % 2 === 1) Deno.writeFileSync(file, new Uint8Array(500), { append: true });
     assertEquals((await kv(source, "verify", file)).code, 1, `cut at ${length}`);
     assertEquals((await kv(target, "restore", file)).code, 1, `cut at ${length}`);
-    assertEquals(seen(target).size, 0, "nothing is restored of a file that is not whole");
+    assertEquals(seen(target).size, 0, "nothing is restored from an incomplete file");
     if (length % 3 === 0) source.restart();
     await good(source, "backup", file, "--resume");
     const { json } = await good(source, "verify", file, "--cluster");
@@ -190,7 +194,7 @@ Deno.test("a file cut off anywhere is finished by --resume, and refused until th
   assertEquals(seen(target), seen(source));
 });
 
-Deno.test("damage is found, with the first bad block, and nothing is restored", async () => {
+Deno.test("a corrupt file is reported with its first bad block, and nothing is restored", async () => {
   const random = randomFrom("damaged files");
   using folder = new Folder();
   await using source = new LoopbackCluster("source");
@@ -213,7 +217,7 @@ Deno.test("damage is found, with the first bad block, and nothing is restored", 
   }
   assertEquals(seen(target).size, 0);
   Deno.writeTextFileSync(file, "this is no backup at all, but long enough for a block");
-  assertMatch((await kv(source, "verify", file)).err, /is no backup: block 0 at byte 0/);
+  assertMatch((await kv(source, "verify", file)).err, /is not a backup: block 0 at byte 0/);
   assertEquals((await kv(source, "verify", folder.file("none"))).code, 1);
 });
 
@@ -262,7 +266,7 @@ async function recorded(file: string, count: number): Promise<void> {
   }
 }
 
-Deno.test("a restore gives the moment that is asked for: end, copy, index or time", async () => {
+Deno.test("--at restores to the end, the copy, an index or a time", async () => {
   using folder = new Folder();
   await using source = new LoopbackCluster("source");
   const file = folder.file("a.kvb");
@@ -310,10 +314,10 @@ Deno.test("a restore gives the moment that is asked for: end, copy, index or tim
     [`${PARTITION}:4`, 1, "can be restored at indexes 5 to 10"],
     [`${PARTITION}:11`, 1, "can be restored at indexes 5 to 10"],
     ["3:4", 2, "no partition 3"],
-    ["2001-01-01T00:00:00Z", 1, "The backup reaches from"],
-    ["2099-01-01T00:00:00Z", 1, "The backup reaches from"],
-    ["yesterday", 2, "it takes end, copy"],
-    ["7:1,7:2", 2, "it takes end, copy"],
+    ["2001-01-01T00:00:00Z", 1, "the backup covers"],
+    ["2099-01-01T00:00:00Z", 1, "the backup covers"],
+    ["yesterday", 2, "expected end, copy"],
+    ["7:1,7:2", 2, "expected end, copy"],
   ];
   for (const [at, code, words] of refused) {
     const end = await kv(target, "restore", file, "--at", at);
@@ -323,7 +327,7 @@ Deno.test("a restore gives the moment that is asked for: end, copy, index or tim
   assertEquals(seen(target).size, 0);
 });
 
-Deno.test("Ctrl-C ends a recording with its last changes, though the followers that tell them are behind", async () => {
+Deno.test("Ctrl-C records the last changes even if followers lag", async () => {
   using folder = new Folder();
   await using source = new LoopbackCluster("source");
   await using target = new LoopbackCluster("target");
@@ -346,7 +350,7 @@ Deno.test("Ctrl-C ends a recording with its last changes, though the followers t
   assertEquals((seen(target).get("a") as { value: string }).value, "2");
 });
 
-Deno.test("a restore ends where all partitions were together, whatever was copied after that", async () => {
+Deno.test("a restore stops at the last consistent cut by default, even if later changes were recorded", async () => {
   using folder = new Folder();
   await using source = new LoopbackCluster("source");
   await put(source, "early", "1");
@@ -362,11 +366,11 @@ Deno.test("a restore ends where all partitions were together, whatever was copie
   for (const [at, keys] of [["end", ["early"]], [`${PARTITION}:2`, ["early", "late"]]] as const) {
     await using target = new LoopbackCluster("target");
     const { err } = await good(target, "restore", file, "--at", at);
-    assertEquals([[...seen(target).keys()], err.includes("common moment")], [keys, false]);
+    assertEquals([[...seen(target).keys()], err.includes("consistent snapshot")], [keys, false]);
   }
 });
 
-Deno.test("a cluster that can't tell a moment is backed up all the same, and both commands say so", async () => {
+Deno.test("backup and restore succeed with a warning if the cluster cannot provide a consistent cut", async () => {
   using folder = new Folder();
   await using source = new LoopbackCluster("source");
   await using target = new LoopbackCluster("target");
@@ -374,8 +378,8 @@ Deno.test("a cluster that can't tell a moment is backed up all the same, and bot
   source.cut = (path) => path === "/cluster/moment" ? "refuse" : undefined;
   const file = folder.file("a.kvb");
   const { err } = await good(source, "backup", file);
-  assertStringIncludes(err, "each partition is backed up as of its own moment");
-  assertStringIncludes((await good(target, "restore", file)).err, "no common moment");
+  assertStringIncludes(err, "the backup will not be consistent across partitions");
+  assertStringIncludes((await good(target, "restore", file)).err, "no consistent snapshot");
   assertEquals(seen(target), seen(source));
 });
 
@@ -403,7 +407,7 @@ function documents(cluster: LoopbackCluster): Record<string, unknown> {
   return Object.fromEntries(found);
 }
 
-Deno.test("long values are restored with what became of their items, at any moment", async () => {
+Deno.test("large collections are restored with their item edits at each restore point", async () => {
   using folder = new Folder();
   await using source = new LoopbackCluster("source");
   const file = folder.file("a.kvb");
@@ -455,7 +459,7 @@ Deno.test("long values are restored with what became of their items, at any mome
   }
 });
 
-Deno.test("changes that the cluster no longer keeps end a partition's changes, not its backup", async () => {
+Deno.test("trimmed history stops a partition's change recording but does not fail the backup", async () => {
   using folder = new Folder();
   await using source = new LoopbackCluster("source");
   await using target = new LoopbackCluster("target");
@@ -469,7 +473,7 @@ Deno.test("changes that the cluster no longer keeps end a partition's changes, n
   };
   const file = folder.file("a.kvb");
   const { err } = await good(source, "backup", file);
-  assertStringIncludes(err, "its changes end here");
+  assertStringIncludes(err, "later changes are missing");
   const { json } = await good(source, "verify", file);
   const reasons = json.partitions.map(({ gone }: { gone?: string }) => gone ?? "");
   assertEquals(reasons.filter((reason: string) => reason.includes("no longer kept")).length, 1);
@@ -477,7 +481,7 @@ Deno.test("changes that the cluster no longer keeps end a partition's changes, n
   assertEquals(seen(target), seen(source));
 });
 
-Deno.test("a restore that was cut off goes on, into the same cluster only", async () => {
+Deno.test("an interrupted restore resumes, but only into the same cluster", async () => {
   using folder = new Folder();
   await using source = new LoopbackCluster("source");
   await using target = new LoopbackCluster("target");
@@ -489,7 +493,7 @@ Deno.test("a restore that was cut off goes on, into the same cluster only", asyn
   // Truncate the batched responses, and reject all batches once some keys have been restored.
   target.cut = (path) => path !== "/calls" ? undefined : restored().count > 0 ? "refuse" : 20_000;
   const cutOff = await kv(target, "restore", file);
-  assert(cutOff.code !== 0 && cutOff.err.includes("go on with --resume"), cutOff.err);
+  assert(cutOff.code !== 0 && cutOff.err.includes("continue with --resume"), cutOff.err);
   const { count } = restored();
   assert(count > 0 && count < 5000, `${count} keys`);
   assertEquals((await kv(target, "restore", file)).code, 4, "it holds keys");
@@ -502,7 +506,7 @@ Deno.test("a restore that was cut off goes on, into the same cluster only", asyn
   assertEquals((await kv(target, "restore", file, "--resume")).code, 1, "nothing to resume");
 });
 
-Deno.test("the content that verify computes is that of the cluster's own hashes", async () => {
+Deno.test("verify reports the same content and state hashes as the cluster", async () => {
   using folder = new Folder();
   await using source = new LoopbackCluster("source");
   await fill(source, 200);

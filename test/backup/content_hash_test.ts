@@ -30,7 +30,7 @@ function hex(words: Uint32Array): string {
   return [...words].map((word) => word.toString(16).padStart(8, "0")).join("");
 }
 
-Deno.test("murmur128() gives the published values", () => {
+Deno.test("murmur128() matches the published test vectors", () => {
   assertEquals(hex(murmur128(utf8Bytes(""))), "0".repeat(32));
   assertEquals(
     hex(murmur128(utf8Bytes("I will not buy this record, it is scratched."))),
@@ -42,7 +42,7 @@ Deno.test("murmur128() gives the published values", () => {
   );
 });
 
-Deno.test("contents are equal whatever the order, the parts and the revisions", () => {
+Deno.test("the content hash is independent of order, partitioning and revisions", () => {
   const random = randomFrom("content");
   const records = Array.from(
     { length: 300 },
@@ -63,7 +63,7 @@ Deno.test("contents are equal whatever the order, the parts and the revisions", 
   assertEquals(whole.lasting.count + whole.expiring.count, 300);
 });
 
-Deno.test("any difference in what a client could see is a difference", () => {
+Deno.test("the content hash changes with any key, value, content type or presence of a TTL", () => {
   const base = [record("a", "1"), record("b", "2")];
   const others: RecordView[][] = [
     [record("a", "2"), record("b", "1")],
@@ -80,7 +80,7 @@ Deno.test("any difference in what a client could see is a difference", () => {
   assertNotEquals(contentOf(base).lasting.hash, contentOf([]).lasting.hash);
 });
 
-Deno.test("a compressed value counts as what it stands for", () => {
+Deno.test("a compressed value hashes like its uncompressed bytes", () => {
   const plain = bytesFromLatin1("compressible ".repeat(5000));
   const zstd = latin1FromBytes(zstdCompressSync(plain));
   const compressed = { zstd, plainLength: plain.length, plainChecksum: crc32(plain) };

@@ -61,7 +61,7 @@ function valuesIn(file: string): { values: Set<string>; end: Record<string, unkn
   return { values: new Set(lines.map(({ value }) => value)), end };
 }
 
-Deno.test("an export shows one moment, whatever is written while it runs", async () => {
+Deno.test("an export is a consistent snapshot despite concurrent writes", async () => {
   using folder = new Folder();
   await using cluster = await filled();
   const file = folder.file("all.ndjson");
@@ -72,7 +72,7 @@ Deno.test("an export shows one moment, whatever is written while it runs", async
   assertEquals([values.size, end.oneMoment], [1, true]);
 });
 
-Deno.test("an export whose moment is lost begins anew; to a pipe it goes on, and says so", async () => {
+Deno.test("after losing its snapshot, an export restarts to a file and continues with a warning to a pipe", async () => {
   using folder = new Folder();
   await using cluster = await filled();
   const file = folder.file("all.ndjson");
@@ -84,21 +84,21 @@ Deno.test("an export whose moment is lost begins anew; to a pipe it goes on, and
   });
   const { code, err } = await run(["export", file, "-e", cluster.url]);
   assertEquals(code, 0, err);
-  assertStringIncludes(err, "beginning anew");
+  assertStringIncludes(err, "restarting the export");
   const { values, end } = valuesIn(file);
   assertEquals([values.size, end.oneMoment], [1, true]);
   losses = 0;
   const piped = await run(["export", "-e", cluster.url]);
   assertEquals(piped.code, 0, piped.err);
-  assertStringIncludes(piped.err, "as of a later moment");
+  assertStringIncludes(piped.err, "uses a later snapshot");
   const lines = piped.out.trim().split("\n").map((line) => JSON.parse(line));
   const { count, oneMoment, watchCursor } = lines.pop();
   assertEquals([count, oneMoment], [KEYS, false]);
-  assertEquals(new Set(lines.map(({ key }) => key)).size, KEYS, "each key came once");
+  assertEquals(new Set(lines.map(({ key }) => key)).size, KEYS, "each key was exported once");
   assert(watchCursor !== undefined);
 });
 
-Deno.test("a cluster without moments is exported all the same, and the end says so", async () => {
+Deno.test("a cluster without snapshot scans is exported with a warning and oneMoment false", async () => {
   using folder = new Folder();
   await using cluster = await filled();
   const { node } = cluster;
@@ -107,6 +107,6 @@ Deno.test("a cluster without moments is exported all the same, and the end says 
   const file = folder.file("all.ndjson");
   const { code, err } = await run(["export", file, "-e", cluster.url]);
   assertEquals(code, 0, err);
-  assertStringIncludes(err, "each page is as of its own moment");
+  assertStringIncludes(err, "the export is not a consistent snapshot");
   assertEquals(valuesIn(file).end.oneMoment, false);
 });

@@ -54,7 +54,7 @@ function itemsOf(cluster: LoopbackCluster): Record<string, string[]> {
   }));
 }
 
-Deno.test("long structures are exported and imported in parts, and go on where they were cut off", async () => {
+Deno.test("large collections are exported and imported in parts, and an interrupted import resumes", async () => {
   using folder = new Folder();
   await using source = new LoopbackCluster("source");
   await fill(source);
@@ -74,7 +74,7 @@ Deno.test("long structures are exported and imported in parts, and go on where t
   // A repeated import is idempotent, and `--if-absent` skips existing keys.
   await kv(target, "import", file);
   assertEquals(itemsOf(target), expected);
-  assertMatch((await kv(target, "import", "--if-absent", file)).err, /4 keys were there already/);
+  assertMatch((await kv(target, "import", "--if-absent", file)).err, /4 keys already existed/);
 
   // Interrupt the import in the middle of the list.
   await using other = new LoopbackCluster("other");
@@ -87,12 +87,15 @@ Deno.test("long structures are exported and imported in parts, and go on where t
   assertEquals(itemsOf(other), expected);
 });
 
-Deno.test("lists of keys name long structures, and get says how to read them", async () => {
+Deno.test("scan shows a placeholder for a large collection, and get suggests --items", async () => {
   await using cluster = new LoopbackCluster("source");
   await fill(cluster);
-  assertMatch((await kv(cluster, "scan")).out, /hash .*\(long: kv get --items KEY shows it\)/);
+  assertMatch(
+    (await kv(cluster, "scan")).out,
+    /hash .*\(large collection: use kv get --items KEY\)/,
+  );
   const end = await run(["get", "hash", "-e", cluster.url]);
   assertEquals(end.code, 1);
-  assertMatch(end.err, /--items prints it in pages/);
+  assertMatch(end.err, /--items to print it in pages/);
   assertEquals((await kv(cluster, "get", "--items", "list")).out.match(/x{200}/g)?.length, 7000);
 });

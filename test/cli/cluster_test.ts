@@ -8,7 +8,7 @@ import { run } from "./terminal.ts";
 
 const TIMEOUT_MS = 30_000;
 
-Deno.test("the commands about nodes work on a cluster that changes", async () => {
+Deno.test("admin commands work through membership changes and a node failure", async () => {
   await using cluster = TestCluster.start({ nodes: 3, flags: ["--partitions", "4"] });
   await cluster.ready();
   const env = { PONTOON_ENDPOINTS: cluster.nodes[0].http };
@@ -42,7 +42,7 @@ Deno.test("the commands about nodes work on a cluster that changes", async () =>
     TIMEOUT_MS,
     async () => (await kv("member", "remove", "n4")).code === 0,
   );
-  await until("n4 is gone", TIMEOUT_MS, async () => await names() === "n1,n2,n3");
+  await until("n4 is removed", TIMEOUT_MS, async () => await names() === "n1,n2,n3");
 
   await until("n3 may be stopped", TIMEOUT_MS, async () => {
     return (await kv("drain", "n3", "--check")).code === 0;

@@ -13,7 +13,7 @@ const kv = (args: string[], init: RunInit = {}): Promise<RunEnd> => run(args, { 
 
 Deno.test.afterAll(() => cluster[Symbol.asyncDispose]());
 
-Deno.test("put and get keep a value, and say what they did", async () => {
+Deno.test("put stores a value and get prints it in each format", async () => {
   const created = await kv(["put", "a", "hello"]);
   assertMatch(created.out, /^created a at revision \d+\n$/);
   assertEquals(created.code, 0);
@@ -25,7 +25,7 @@ Deno.test("put and get keep a value, and say what they did", async () => {
   assertMatch((await kv(["get", "-o", "table", "a"])).out, /expires +never\nvalue +hello/);
 });
 
-Deno.test("values from standard input are kept to the byte", async () => {
+Deno.test("values from standard input are stored byte for byte", async () => {
   const bytes = new Uint8Array([0, 255, 10, 13, 0, 128]);
   assertEquals((await kv(["put", "bytes", "-"], { stdin: bytes })).code, 0);
   assertEquals((await kv(["get", "bytes"])).outBytes, bytes);
@@ -35,20 +35,20 @@ Deno.test("values from standard input are kept to the byte", async () => {
   assertEquals((await kv(["put", "--json", "json", "{"])).code, 1);
 });
 
-Deno.test("keys that are no text are given in base64url", async () => {
+Deno.test("--key64 accepts binary keys in base64url", async () => {
   assertEquals((await kv(["put", "--key64", "_wA", "x"])).code, 0);
   assertEquals((await kv(["get", "--key64", "_wA"])).out, "x");
   assertMatch((await kv(["scan", "--key64", "--prefix", "_w"])).out, /^64:_wA /m);
   assertEquals((await kv(["del", "--key64", "_wA"])).code, 0);
 });
 
-Deno.test("exit codes tell apart what happened", async () => {
+Deno.test("exit codes distinguish not found, conflict, usage errors and unavailability", async () => {
   assertEquals((await kv(["get", "nothing"])).code, 3);
   assertEquals((await kv(["del", "nothing"])).code, 3);
   await kv(["put", "c", "x"]);
   const conflict = await kv(["put", "c", "y", "--if-revision", "0"]);
   assertEquals(conflict.code, 4);
-  assertMatch(conflict.err, /^kv: Nothing was done: c is at revision \d+\n$/);
+  assertMatch(conflict.err, /^kv: Condition failed: c is at revision \d+\n$/);
   assertEquals((await kv(["frobnicate"])).code, 2);
   assertEquals((await kv(["put", "c"])).code, 2);
   assertEquals((await kv(["put", "c", "x", "--ttl", "soon"])).code, 2);
@@ -59,7 +59,7 @@ Deno.test("exit codes tell apart what happened", async () => {
   assertMatch(down.err, /Cannot connect/);
 });
 
-Deno.test("a write that nobody answers has an unknown outcome: exit code 6", async () => {
+Deno.test("a write with an unknown outcome exits with code 6", async () => {
   // This fake node serves the cluster map and fails every other request with 500.
   const controller = new AbortController();
   const server = Deno.serve(
@@ -82,7 +82,7 @@ Deno.test("a write that nobody answers has an unknown outcome: exit code 6", asy
   assertMatch(end.err, /outcome is unknown/);
 });
 
-Deno.test("scan lists keys in order, in three forms", async () => {
+Deno.test("scan lists keys in order in all three formats", async () => {
   for (const key of ["s/b", "s/a", "s/c\n"]) await kv(["put", key, `value of ${key}`]);
   const table = await kv(["scan", "--prefix", "s/"]);
   assertMatch(table.out, /^KEY +REVISION +EXPIRES +VALUE\ns\/a .*\ns\/b .*\ns\/c\\n .*\n$/);
@@ -99,7 +99,7 @@ Deno.test("scan lists keys in order, in three forms", async () => {
   assertEquals((await kv(["del", "--prefix", "s/"])).out, "removed 3 keys\n");
 });
 
-Deno.test("txn does one of two branches", async () => {
+Deno.test("txn runs the then or the else branch", async () => {
   const document = JSON.stringify({
     if: [{ key: "{t}a", exists: false }],
     then: [{ op: "put", key: "{t}a", json: 1 }, { op: "put", key: "{t}b", value: "x" }],
@@ -110,7 +110,7 @@ Deno.test("txn does one of two branches", async () => {
   assertEquals(JSON.parse(done.out).succeeded, true);
   const other = await kv(["txn"], { stdin: document });
   assertEquals(other.code, 4);
-  assertMatch(other.out, /^else was done at revision \d+\nOPERATION +RESULT\nget +1 \(revision/);
+  assertMatch(other.out, /^else branch ran at revision \d+\nOPERATION +RESULT\nget +1 \(revision/);
   assertEquals((await kv(["txn"], { stdin: "{" })).code, 2);
   const crossing = JSON.stringify({ then: [{ op: "deleteRange", start: "a", end: "d" }] });
   const cross = await kv(["txn"], { stdin: crossing });
@@ -118,7 +118,7 @@ Deno.test("txn does one of two branches", async () => {
   assertMatch(cross.err, /cross-partition/);
 });
 
-Deno.test("batch runs each operation by itself and ends as the worst of them", async () => {
+Deno.test("batch runs operations independently and exits with the highest code", async () => {
   const lines = [
     { op: "put", key: "b1", json: { any: [1] } },
     { op: "put", key64: "_w", value: "/wA=", encoding: "base64", ttl: 60 },
@@ -137,7 +137,7 @@ Deno.test("batch runs each operation by itself and ends as the worst of them", a
   await kv(["del", "--key64", "_w"]);
 });
 
-Deno.test("export and import keep bytes, content types and times to live", async () => {
+Deno.test("export and import preserve bytes, content types and TTLs", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pontoon-cli-" });
   try {
     const json = '{"spaces":   1,\n"big":12345678901234567890}';
@@ -160,11 +160,11 @@ Deno.test("export and import keep bytes, content types and times to live", async
     assertEquals((await kv(["get", "--key64", "eC__"])).out, "bytes key");
     await kv(["put", "x/json", "changed"]);
     const again = await kv(["import", "--if-absent", file]);
-    assertMatch(again.err, /4 keys were there already/);
+    assertMatch(again.err, /4 keys already existed/);
     assertEquals((await kv(["get", "x/json"])).out, "changed");
     assertEquals([...Deno.readDirSync(dir)].map(({ name }) => name), ["dump.ndjson"]);
     const cut = Deno.readTextFileSync(file).split("\n").slice(0, 2).join("\n");
-    assertMatch((await kv(["import"], { stdin: cut })).err, /it was cut off/);
+    assertMatch((await kv(["import"], { stdin: cut })).err, /it is truncated/);
     assertEquals((await kv(["import"], { stdin: "no export" })).code, 1);
     await kv(["del", "--prefix", "x/"]);
   } finally {
@@ -172,7 +172,7 @@ Deno.test("export and import keep bytes, content types and times to live", async
   }
 });
 
-Deno.test("export and import go on where they were cut off", async () => {
+Deno.test("export and import resume from their checkpoints", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pontoon-cli-" });
   try {
     const keys = Array.from({ length: 4500 }, (_, i) => `r/${String(i).padStart(5, "0")}`);
@@ -216,13 +216,13 @@ Deno.test("member, partition and endpoint show the cluster", async () => {
   assertMatch((await kv(["endpoint", "status"])).out, /n1 +\d+\.\d+\.\d+ +\d+ +4 +4 /);
   const down = await kv(["endpoint", "health", "-e", `${node.http},127.0.0.1:1`]);
   assertEquals(down.code, 5);
-  assertMatch(down.out, /127\.0\.0\.1:1 +no .*it does not answer/);
+  assertMatch(down.out, /127\.0\.0\.1:1 +no .*no response/);
   assertEquals((await kv(["member", "remove", "nobody"])).code, 3);
   assertEquals((await kv(["partition", "transfer", "x", "n1"])).code, 2);
   assertEquals((await kv(["partition", "move", "1"])).code, 2);
 });
 
-Deno.test("bench measures, and leaves nothing behind", async () => {
+Deno.test("bench reports latencies and deletes its keys", async () => {
   for (const mode of ["put", "get", "mixed", "txn"]) {
     const args = [
       "bench",
@@ -245,7 +245,7 @@ Deno.test("bench measures, and leaves nothing behind", async () => {
   assertEquals((await kv(["scan", "--prefix", "kv-bench/", "--count-only"])).out, "0\n");
 });
 
-Deno.test("top shows looks as lines, as documents and as a screen", async () => {
+Deno.test("top prints samples as lines, as JSON and as a live screen", async () => {
   const options = ["--interval", "200ms", "--count", "2"];
   assertMatch(
     (await kv(["top", ...options])).out,
@@ -255,10 +255,10 @@ Deno.test("top shows looks as lines, as documents and as a screen", async () => 
   assertEquals(JSON.parse(json[1]).nodes[0].leads, 4);
   const screen = await kv(["top", ...options], { terminal: true });
   // deno-lint-ignore no-control-regex
-  assertMatch(screen.out, /^\x1b\[\?1049h.*● well.*n1 .*\x1b\[\?1049l$/s);
+  assertMatch(screen.out, /^\x1b\[\?1049h.*● healthy.*n1 .*\x1b\[\?1049l$/s);
 });
 
-Deno.test("help explains every command", async () => {
+Deno.test("every command has help", async () => {
   const help = await kv(["--help"]);
   assertEquals([help.code, help.err], [0, ""]);
   assertMatch(help.out, /Exit codes\n.*6 {2}outcome unknown/s);
@@ -271,7 +271,7 @@ Deno.test("help explains every command", async () => {
   }
 });
 
-Deno.test("completion makes scripts that bash takes", async () => {
+Deno.test("the bash completion script completes commands and options", async () => {
   const { out, code } = await kv(["completion", "bash"]);
   assertEquals(code, 0);
   const complete = async (...words: string[]) => {
@@ -289,7 +289,7 @@ Deno.test("completion makes scripts that bash takes", async () => {
   for (const shell of ["zsh", "fish"]) assertEquals((await kv(["completion", shell])).code, 0);
 });
 
-Deno.test("large numbers come out of every command as they went in", async () => {
+Deno.test("commands preserve the digits of large JSON numbers", async () => {
   const number = "12345678901234567890";
   const { watchCursor } = JSON.parse((await kv(["export", "--prefix", "{big}"])).out);
   const operation = (op: string) =>

@@ -8,7 +8,7 @@ import { failureOf } from "../http/fake_node.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { run } from "./terminal.ts";
 
-Deno.test("follow fills a new cluster, takes later changes along, and hands over", async () => {
+Deno.test("follow copies all keys, replicates later changes and cuts over", async () => {
   await using old = TestCluster.start({ nodes: 1, flags: ["--partitions", "8"] });
   await using fresh = TestCluster.start({ nodes: 1, flags: ["--partitions", "64"] });
   await Promise.all([old.ready(), fresh.ready()]);
@@ -45,7 +45,7 @@ Deno.test("follow fills a new cluster, takes later changes along, and hands over
   await source.set("a\\n", "no break");
   const end = await follow("--finish");
   assertEquals(end.code, 0, end.err);
-  assertMatch(end.out, /all that the old one had acknowledged/);
+  assertMatch(end.out, /every write that the old one acknowledged/);
   assertMatch(end.err, /holds 504 keys/);
   assertEquals((await target.get("k7")).revision, 0);
   assertEquals((await target.get("k8")).value, "changed");
@@ -57,10 +57,10 @@ Deno.test("follow fills a new cluster, takes later changes along, and hands over
   // An accidental rerun after the cutover must not overwrite the new cluster.
   const again = await follow();
   assertEquals(again.code, 4);
-  assertMatch(again.err, /holds keys already/);
+  assertMatch(again.err, /the new cluster is not empty/);
 });
 
-Deno.test("follow hands nothing over while a partition of the old cluster can't tell its changes", async () => {
+Deno.test("follow --finish fails while a partition of the old cluster has no leader", async () => {
   await using old = new LoopbackCluster("1".repeat(32));
   await using fresh = new LoopbackCluster("2".repeat(32));
   using folder = new Folder();
@@ -82,7 +82,7 @@ Deno.test("follow hands nothing over while a partition of the old cluster can't 
   };
   const refused = await follow(undefined, "--finish");
   assertEquals(refused.code, 1);
-  assertMatch(refused.err, /has no leader: its last changes may be missing/);
+  assertMatch(refused.err, /has no leader, so its latest changes may be missing/);
   old.cut = () => undefined;
   const done = await follow(undefined, "--finish");
   assertEquals(done.code, 0, done.err);

@@ -22,7 +22,7 @@ async function healthOf(health: Record<string, unknown>, status = 200, ...option
   }
 }
 
-Deno.test("endpoint health says no where there is no room, and what ails a node", async () => {
+Deno.test("endpoint health prints warnings, and fails if a node is full or not ready", async () => {
   const well = await healthOf({ ready: true, reason: "ok" });
   assertEquals(well.code, 0);
   assertMatch(well.out, / yes .* ok\n$/);

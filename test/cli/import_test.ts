@@ -21,7 +21,7 @@ function utf16(text: string, bigEndian: boolean): Uint8Array<ArrayBuffer> {
   return new Uint8Array(view.buffer);
 }
 
-Deno.test("of two lines with one key the later stays, whatever stands between them", async () => {
+Deno.test("the later of two lines with the same key wins, regardless of the lines between them", async () => {
   const line = (key: string, value: string) => JSON.stringify({ key, value });
   const neighbour = "x".repeat(300_000);
   const lines = Array.from({ length: 8 }, (_, i) => [
@@ -39,7 +39,7 @@ Deno.test("of two lines with one key the later stays, whatever stands between th
   );
 });
 
-Deno.test("every encoding that a text editor saves is read", async () => {
+Deno.test("import reads UTF-8 and UTF-16 with any line ending", async () => {
   const utf8 = new TextEncoder().encode(GREETING);
   const files: Record<string, Uint8Array<ArrayBuffer>> = {
     "byte-order mark": new Uint8Array([0xef, 0xbb, 0xbf, ...utf8]),
@@ -58,7 +58,7 @@ Deno.test("every encoding that a text editor saves is read", async () => {
   }
 });
 
-Deno.test("values of any kind are read as what they are", async () => {
+Deno.test("import preserves the type of each value", async () => {
   const lines = [
     { key: "v/object", value: { a: [1, null] } },
     { key: "v/null", value: null, contentType: "application/json" },
@@ -77,10 +77,10 @@ Deno.test("values of any kind are read as what they are", async () => {
   assertEquals((await get("v/for-ever")).ttlMs, undefined);
 });
 
-Deno.test("a string under a JSON type: as exports have it, and told; or itself, if asked", async () => {
+Deno.test("a string with a JSON content type is read as JSON text unless --json-strings value is given", async () => {
   const stdin = '{"key":"s","value":"123","contentType":"application/json"}\n';
   const text = await kv(["import"], { stdin });
-  assertMatch(text.err, /Line 1: "value":"123" was read as the text of JSON.*--json-strings value/);
+  assertMatch(text.err, /Line 1: "value":"123" was read as JSON text.*--json-strings value/);
   assertEquals((await get("s")).value, 123);
   assertEquals((await kv(["import", "--json-strings", "value"], { stdin })).code, 0);
   assertEquals((await get("s")).value, "123");
@@ -89,31 +89,31 @@ Deno.test("a string under a JSON type: as exports have it, and told; or itself, 
   assertMatch(exported.err, /^imported 1 keys[^\n]*\n$/);
 });
 
-Deno.test("what can't be read is refused with its line and its cause", async () => {
+Deno.test("invalid input is rejected with its line number and the reason", async () => {
   const good = '{"key":"good","value":"x"}\n';
   const causes: [line: string | Uint8Array<ArrayBuffer>, cause: RegExp][] = [
     [
       '{"key":"a","value":"x","expires":30}',
-      /Line 2: there is no member "expires"; there are key,/,
+      /Line 2: unknown field "expires"; expected key,/,
     ],
-    ['{"key":"a","value":"x","ttl":"30"}', /Line 2: ttl takes a number: got "30"/],
-    ['{"key":7,"value":"x"}', /Line 2: key takes text in quotes: got 7/],
-    ['{"value":"x"}', /Line 2: it needs either key or key64/],
-    ['{"key":"a"}', /Line 2: it needs either value or json/],
+    ['{"key":"a","value":"x","ttl":"30"}', /Line 2: ttl must be a number: got "30"/],
+    ['{"key":7,"value":"x"}', /Line 2: key must be a string: got 7/],
+    ['{"value":"x"}', /Line 2: exactly one of key and key64 is required/],
+    ['{"key":"a"}', /Line 2: exactly one of value and json is required/],
     ['{"key":"a","value":null}', /Line 2: value is null/],
     ['{"key":"a","value":"@","encoding":"base64"}', /Line 2: "@" is not base64/],
-    ['{"key":"a","value":"ff","encoding":"hex"}', /Line 2: encoding takes base64 or json/],
+    ['{"key":"a","value":"ff","encoding":"hex"}', /Line 2: encoding must be base64 or json/],
     [
       '{"key":"a","value":"hello","contentType":"application/json"}',
-      /Line 2: .*not the text of JSON/,
+      /Line 2: .*not JSON text/,
     ],
-    ['{"key":"a","value":{},"contentType":"text/plain"}', /Line 2: .*contentType says text\/plain/],
-    ['{"op":"delete","key":"a"}', /Line 2: it has an "op": kv batch runs such lines/],
+    ['{"key":"a","value":{},"contentType":"text/plain"}', /Line 2: .*contentType is text\/plain/],
+    ['{"op":"delete","key":"a"}', /Line 2: unexpected field "op": use kv batch for such lines/],
     ['[{"key":"a","value":"x"}]', /Line 2: .*jq -c '\.\[\]'/],
     ['{\n"key":"a"', /Line 2: .*jq -c \. FILE/],
     ["{“key”:“a”}", /Line 2: .*straight quotes/],
     ['{"key":"","value":"x"}', /empty key/],
-    [new Uint8Array([0x22, 0xe9, 0x22]), /Line 2: It is no UTF-8.*iconv/],
+    [new Uint8Array([0x22, 0xe9, 0x22]), /Line 2: The text is not valid UTF-8.*iconv/],
   ];
   for (const [line, cause] of causes) {
     await kv(["del", "good"]);
@@ -127,7 +127,7 @@ Deno.test("what can't be read is refused with its line and its cause", async () 
   assertMatch((await kv(["import"], { stdin: packed })).err, /compressed with gzip: .*gunzip -c/);
 });
 
-Deno.test("what stands before a line that can't be read is imported, and resumed behind", async () => {
+Deno.test("lines before an invalid line are imported, and --resume continues after them", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pontoon-import-" });
   try {
     const file = `${dir}/lines`;
@@ -136,7 +136,7 @@ Deno.test("what stands before a line that can't be read is imported, and resumed
       Deno.writeFileSync(file, new Uint8Array([...before, ...utf16(rest, false)]));
     write("{oops}\n");
     const cut = await kv(["import", file]);
-    assertMatch(cut.err, /go on with --resume\nkv: Line 3: /);
+    assertMatch(cut.err, /continue with --resume\nkv: Line 3: /);
     assertEquals((await kv(["del", "p/1", "p/2", "-o", "raw"])).out, "2\n");
     write("{oops}\n");
     assertMatch((await kv(["import", "--resume", file])).err, /Line 3: /);

@@ -30,7 +30,7 @@ async function shell(script: string): Promise<{ code: number; out: string; err: 
 }
 
 Deno.test({
-  name: "a full disk ends every command in exit code 1",
+  name: "a full disk causes exit code 1",
   ignore: Deno.build.os !== "linux",
   fn: async () => {
     for (const args of ["scan", "export /dev/full", "--help"]) {
@@ -41,7 +41,7 @@ Deno.test({
   },
 });
 
-Deno.test("a reader that has gone ends what would go on, quietly", async () => {
+Deno.test("a closed pipe stops a command with exit code 0", async () => {
   for (const args of ["scan -o raw", "export", "top --interval 200ms", "watch --prefix k/"]) {
     const write = args.startsWith("watch")
       ? "(while kv put k/1 x > /dev/null; do :; done) & writer=$!;"
@@ -55,7 +55,7 @@ Deno.test("a reader that has gone ends what would go on, quietly", async () => {
 });
 
 Deno.test({
-  name: "a pipe that does not block gets everything, however slow its reader",
+  name: "a non-blocking pipe with a slow reader receives all output",
   ignore: Deno.build.os !== "linux",
   fn: async () => {
     // The shell reads the first line byte by byte, so the pipe fills up.
@@ -68,7 +68,7 @@ Deno.test({
   },
 });
 
-Deno.test("a terminal shows what it would obey", async () => {
+Deno.test("control characters are escaped on a terminal", async () => {
   const key = "evil\x1b[2J\u202e";
   await run(["put", key, "a\x1b]0;title\x07\n\u202eb"], { env });
   await run(["put", "binary", "-"], { env, stdin: new Uint8Array([0, 255]) });
@@ -91,7 +91,7 @@ Deno.test("a terminal shows what it would obey", async () => {
   assert(!/\x1b|\u202e/.test(missing.err));
   const binary = await run(["get", "binary"], terminal);
   assertEquals([binary.code, binary.out], [1, ""]);
-  assertMatch(binary.err, /2 bytes that are no text: --raw/);
+  assertMatch(binary.err, /2 bytes of binary data: use --raw/);
   assertEquals((await run(["get", "binary", "--raw"], terminal)).outBytes[1], 255);
   assertEquals((await run(["get", "binary"], { env })).outBytes, new Uint8Array([0, 255]));
 });

@@ -7,7 +7,7 @@ import { run } from "./terminal.ts";
 
 const KEYS = 60;
 
-Deno.test("a new cluster gets what the last node of three holds, and nothing by mistake", async () => {
+Deno.test("recover validates --lost and restores the surviving node's data into a new cluster", async () => {
   await using cluster = TestCluster.start({ nodes: 3, partitions: 4 });
   await using next = TestCluster.start({ nodes: 1, partitions: 2 });
   await Promise.all([cluster.ready(), next.ready()]);
@@ -20,20 +20,20 @@ Deno.test("a new cluster gets what the last node of three holds, and nothing by 
 
   const alive = await kv(["recover", file, "--lost", "n2,n3"]);
   assertEquals(alive.code, 4);
-  assertMatch(alive.err, /n[23] answers: it is not lost/);
+  assertMatch(alive.err, /n[23] is reachable: remove it from --lost/);
   for (const node of lost) await cluster.kill(node);
   const forgotten = await kv(["recover", file, "--lost", "n2"]);
   assertEquals(forgotten.code, 4);
-  assertMatch(forgotten.err, /n3 does not answer either/);
+  assertMatch(forgotten.err, /n3 is unreachable: start it/);
 
   const command = ["recover", file, "--lost", "n2,n3", "--into", next.nodes[0].http, "--force"];
   let recovered = await kv(command);
-  await until("the leaders that are gone are given up", 20_000, async () => {
+  await until("recovery succeeds once the lost leaders time out", 20_000, async () => {
     if (recovered.code !== 0) recovered = await kv(command);
     return recovered.code === 0;
   });
   assertMatch(recovered.out, /partition 1: from n1, up to .*; later changes may be missing/);
-  assertMatch(recovered.out, new RegExp(`restored ${KEYS} keys; the cluster's content is`));
+  assertMatch(recovered.out, new RegExp(`restored ${KEYS} keys; the cluster's content hash`));
   const found = await run(["get", "k7", "-e", next.nodes[0].http]);
   assertEquals(found.out.trim(), "7");
 });

@@ -53,7 +53,7 @@ function viewOf(name: string, held: Readonly<Record<number, Held>>, addresses: s
   };
 }
 
-Deno.test("of each partition the replica is taken that Raft would elect, and lost ones are named", async () => {
+Deno.test("recover picks the replica with the most up-to-date log and reports lost partitions", async () => {
   const addresses: string[] = [];
   const first = survivor("n1", {
     1: { term: 3, index: 10 },

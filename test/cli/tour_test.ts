@@ -11,7 +11,7 @@ const CLI_PAGE = Deno.readTextFileSync(new URL("src/cli/README.md", ROOT));
 const TOUR_URL = "http://127.0.0.1:7001";
 const ONE_NODE = { nodes: 1, flags: ["--partitions", "4"] };
 
-Deno.test("the tour's program runs", async () => {
+Deno.test("the SDK README's example program runs", async () => {
   await using cluster = TestCluster.start(ONE_NODE);
   const program = /```ts\n([^]*?)```/.exec(SDK_PAGE)![1];
   const dir = Deno.makeTempDirSync({ prefix: "pontoon-tour-" });
@@ -36,7 +36,7 @@ Deno.test("the tour's program runs", async () => {
   }
 });
 
-Deno.test("the tour's command lines run", async () => {
+Deno.test("the CLI README's example commands run", async () => {
   await using cluster = TestCluster.start(ONE_NODE);
   await cluster.ready();
   const lines = [...CLI_PAGE.matchAll(/^\$ deno task kv (.*)$/gm)].map(([, line]) => line);

@@ -54,7 +54,7 @@ Deno.test("the package packed from a git URL provides the pontoon command and th
     Deno.writeTextFileSync(`${folder}/program.js`, PROGRAM);
     await run(folder, "npm", "install", "--no-audit", "--no-fund", `${parent}/${tarball}`);
     const help = await run(folder, "npx", "--no-install", "pontoon", "kv", "--help");
-    assertStringIncludes(help, "The command line of Pontoon");
+    assertStringIncludes(help, "Command-line client for Pontoon");
 
     const port = freePortRange(1);
     const args = ["--nodes", "1", "--port", `${port}`, "--data", `${parent}/data`, "--no-redis"];

@@ -56,13 +56,15 @@ function openWriter(context: Context, path: string, options: BackupOptions): Bac
   if (!options.resume) return BackupWriter.create(path, options.force ?? false);
   const size = fileSize(path);
   if (size === undefined) {
-    throw new Exit(EXIT.error, `There is nothing to resume: ${path} does not exist`);
+    throw new Exit(EXIT.error, `Cannot resume: ${path} does not exist`);
   }
   const scan = scanBackup(path);
-  if (scan.state.trailer !== undefined) throw new Exit(EXIT.conflict, `${path} is finished`);
+  if (scan.state.trailer !== undefined) {
+    throw new Exit(EXIT.conflict, `Cannot resume: ${path} is already complete`);
+  }
   if (scan.damage !== undefined) {
     context.note(
-      `kv: ${scan.damage}; ${sizeText(size - scan.endBytes)} are cut off and copied again`,
+      `kv: ${scan.damage}; discarding the last ${sizeText(size - scan.endBytes)} and copying again`,
     );
   }
   return BackupWriter.resume(path, scan);
@@ -86,7 +88,7 @@ export async function backup(
     const code = error instanceof Exit ? error.code : EXIT.unavailable;
     throw new Exit(
       context.interrupted.aborted ? EXIT.error : code,
-      `${reason}\nThe backup is not finished; go on with --resume`,
+      `${reason}\nThe backup is incomplete; continue with --resume`,
     );
   }
   report(context, path, writer);
@@ -97,7 +99,10 @@ function begin(writer: BackupWriter, map: SourceMap): void {
   if (!writer.state.isEmpty) {
     const { clusterId } = writer.state.header;
     if (clusterId === map.clusterId) return;
-    throw new Exit(EXIT.conflict, `The file is of cluster ${clusterId}, this is ${map.clusterId}`);
+    throw new Exit(
+      EXIT.conflict,
+      `Cannot resume: the backup is from cluster ${clusterId}, not ${map.clusterId}`,
+    );
   }
   writer.begin(map, map.partitions);
 }
@@ -113,9 +118,9 @@ function report(context: Context, path: string, { state, sizeBytes }: BackupWrit
   const changes = [...state.partitions.values()].reduce((sum, one) => sum + one.changes, 0);
   context.print(
     `${path}: ${grouped(lasting.count + expiring.count)} keys in ${trailer.partitions.length} ` +
-      `partitions, ${grouped(changes)} changes since, ${sizeText(sizeBytes)}`,
+      `partitions, ${grouped(changes)} later changes, ${sizeText(sizeBytes)}`,
   );
-  context.print(`content ${lasting.hash}, ${grouped(expiring.count)} keys expire`);
+  context.print(`content ${lasting.hash}, ${grouped(expiring.count)} keys with a TTL`);
 }
 
 class BackupRun {
@@ -173,7 +178,9 @@ class BackupRun {
   /** Waits for `follow` milliseconds or until the user interrupts. */
   async #follow(follow: number | true): Promise<void> {
     this.#progress.clear();
-    this.#context.note("kv: all partitions are copied; recording changes. Ctrl-C ends the backup");
+    this.#context.note(
+      "kv: all partitions are copied; recording changes. Press Ctrl-C to finish the backup",
+    );
     const endMs = follow === true ? Infinity : performance.now() + follow;
     // A single pause is capped at the timer limit of a few weeks.
     while (performance.now() < endMs && !this.#context.interrupted.aborted) {
@@ -221,7 +228,7 @@ class BackupRun {
         failures = this.#writer.sizeBytes > before ? 0 : failures + 1;
         if (failures >= FAILURES_MAX) throw error;
         this.#progress.clear();
-        this.#context.note(`kv: partition ${partition}: ${messageOf(error)}; trying again`);
+        this.#context.note(`kv: partition ${partition}: ${messageOf(error)}; retrying`);
         await this.#context.pause(Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** failures));
         await this.#source.map().catch(() => {});
       }
@@ -317,7 +324,7 @@ class BackupRun {
       if (!this.#isTold) {
         this.#progress.clear();
         this.#context.note(
-          `kv: each partition is backed up as of its own moment: ${messageOf(error)}`,
+          `kv: the backup will not be consistent across partitions: ${messageOf(error)}`,
         );
       }
       this.#isTold = true;
@@ -361,7 +368,10 @@ class BackupRun {
       if (isNews ? upTo && revision >= upTo : revision >= (upTo ?? 0)) return;
       if (isNews) continue;
       if (++pauses > FOLLOWER_PAUSES_MAX) {
-        throw new Exit(EXIT.unavailable, `No node tells all changes of partition ${partition}`);
+        throw new Exit(
+          EXIT.unavailable,
+          `Cannot read the latest changes of partition ${partition}: its replicas are lagging`,
+        );
       }
       // Use the source's signal, which stays live while the final cut is recorded after Ctrl-C.
       await this.#context.pause(FOLLOWER_PAUSE_MS, this.#source.signal);
@@ -380,8 +390,8 @@ class BackupRun {
     this.#writer.append(BlockType.ChangesGone, partition, run, encodeDocument({ reason }));
     this.#progress.clear();
     this.#context.note(
-      `kv: partition ${partition} changed faster than it could be followed; its copy is whole, ` +
-        "its changes end here",
+      `kv: partition ${partition} changed faster than its changes could be recorded; its copy is ` +
+        "complete, but later changes are missing",
     );
   }
 }
@@ -395,5 +405,7 @@ function passes(error: unknown): boolean {
 function checkContinued(old: PartitionState, begin: CopyBegin): void {
   const { applied, copy } = old.begin;
   if (begin.applied === applied && begin.copy === copy) return;
-  throw new GoneError(`The copy went on as another one: index ${begin.applied}, not ${applied}`);
+  throw new GoneError(
+    `Cannot resume the copy: it is now at index ${begin.applied}, not ${applied}`,
+  );
 }

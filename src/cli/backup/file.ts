@@ -99,7 +99,7 @@ export function scanBackup(
     for (;;) {
       const { done, value } = blocks.next();
       if (done) {
-        if (value > 0) damage = `block ${sequence} at byte ${endBytes} is cut off`;
+        if (value > 0) damage = `block ${sequence} at byte ${endBytes} is truncated`;
         break;
       }
       take(state, value.block, digest, endBytes);
@@ -152,7 +152,7 @@ export class BackupWriter implements Disposable {
     if (!force && fileSize(path) !== undefined) {
       throw new Exit(
         EXIT.conflict,
-        `${path} exists: go on with --resume, or replace it with --force`,
+        `${path} exists: continue it with --resume, or replace it with --force`,
       );
     }
     const writer = new BackupWriter(path, undefined);

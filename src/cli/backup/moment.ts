@@ -45,7 +45,7 @@ export function parseMoment(text: string): Moment {
   const wallMs = /^\d{4}-\d\d-\d\dT\d\d:\d\d/.test(text) ? Date.parse(text) : NaN;
   if (Number.isNaN(wallMs)) {
     throw usage(
-      `--at ${text}: it takes end, copy, a time (2026-03-01T12:00:00Z), or PARTITION:INDEX,…`,
+      `Invalid --at ${text}: expected end, copy, a time (2026-03-01T12:00:00Z), or PARTITION:INDEX,…`,
     );
   }
   return { kind: "time", wallMs };
@@ -138,7 +138,7 @@ function checkTime(wallMs: number, state: BackupState): void {
   if (wallMs < firstMs || wallMs > lastMs) {
     throw new Exit(
       EXIT.error,
-      `The backup reaches from ${when(firstMs)} to ${when(lastMs)}: not to ${when(wallMs)}`,
+      `Cannot restore to ${when(wallMs)}: the backup covers ${when(firstMs)} to ${when(lastMs)}`,
     );
   }
   for (const { begin: { partition }, gone, changesWallMs } of all) {

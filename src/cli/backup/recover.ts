@@ -65,13 +65,16 @@ export async function recover(
     else gone.push(route);
   }
   if (gone.length === 0 && plans.every(({ from }) => from === undefined)) {
-    throw new Exit(EXIT.conflict, "Every partition has a leader: nothing is lost. Use kv backup");
+    throw new Exit(
+      EXIT.conflict,
+      "Nothing to recover: every partition has a leader. Use kv backup",
+    );
   }
   const begins = await save(context, path, newest, plans, force ?? false);
   report(context, path, { plans, begins, gone });
   if (into === undefined) {
     return context.note(
-      `kv: next: start a new cluster with empty data directories, then kv restore ${path} -e ITS-URL`,
+      `kv: next, start a new cluster with empty data directories and run kv restore ${path} -e NEW-URL`,
     );
   }
   const target = new Context(context.io, { ...context.options, endpoints: into });
@@ -89,23 +92,26 @@ async function survivorsOf(context: Context, lost: readonly string[]): Promise<S
     body === undefined || body.members.length === 0 ? [] : [{ url: endpoint.url, view: body }]
   );
   if (survivors.length === 0) {
-    throw new Exit(EXIT.unavailable, "No member answers: start those whose data is left");
+    throw new Exit(
+      EXIT.unavailable,
+      "No member is reachable: start the members that still have their data",
+    );
   }
   const { members } = survivors.map(({ view }) => view).reduce((a, b) => b.epoch > a.epoch ? b : a);
   const unknown = lost.filter((name) => !members.some((member) => member.name === name));
   if (unknown.length > 0) {
     const names = members.map(({ name }) => name).join(", ");
-    throw usage(`There is no member ${unknown.join(", ")}; there are ${names}`);
+    throw usage(`Unknown member ${unknown.join(", ")}; the members are ${names}`);
   }
   for (const { nodeId, name } of members) {
     const answers = survivors.some(({ view }) => view.nodeId === nodeId);
     if (answers && lost.includes(name)) {
-      throw new Exit(EXIT.conflict, `${name} answers: it is not lost`);
+      throw new Exit(EXIT.conflict, `${name} is reachable: remove it from --lost`);
     }
     if (answers || lost.includes(name)) continue;
     throw new Exit(
       EXIT.conflict,
-      `${name} does not answer either: start it, or name it in --lost if its data is gone for good`,
+      `${name} is unreachable: start it, or add it to --lost if its data is permanently lost`,
     );
   }
   return survivors;
@@ -179,7 +185,7 @@ function report(context: Context, path: string, { plans, begins, gone }: Found):
   const copies = plans.map(({ partition, from }) => {
     const { applied, timeMs } = begins.get(partition)!;
     // Partition time is 0 until the first write.
-    const lastChange = timeMs === 0 ? "its beginning" : new Date(timeMs).toISOString();
+    const lastChange = timeMs === 0 ? "its creation" : new Date(timeMs).toISOString();
     return { partition, from: from?.view.name, applied, lastChange };
   });
   const missing = gone.map(({ partition }) => partition);
@@ -190,7 +196,7 @@ function report(context: Context, path: string, { plans, begins, gone }: Found):
   for (const { partition, from, lastChange } of copies) {
     context.print(
       from === undefined
-        ? `  partition ${partition}: whole`
+        ? `  partition ${partition}: complete`
         : `  partition ${partition}: from ${from}, up to ${lastChange}; later changes may be missing`,
     );
   }
@@ -198,7 +204,7 @@ function report(context: Context, path: string, { plans, begins, gone }: Found):
   const slots = gone.flatMap((route) => route.slots)
     .reduce((sum, [start, end]) => sum + end - start, 0);
   context.print(
-    `  partition ${missing.join(", ")}: lost, no member that is left has a whole replica: ` +
+    `  partition ${missing.join(", ")}: lost, no surviving member has an intact replica: ` +
       `${Math.round(100 * slots / SLOTS)} % of all keys`,
   );
 }

@@ -62,7 +62,7 @@ export async function restore(
   const wanted = openWanted(path, options.at, options.unfinished ?? false);
   if (!wanted.isCommon && (options.at.kind === "end" || options.at.kind === "time")) {
     context.note(
-      "kv: the backup knows no common moment of its partitions: of a transaction over several, half may be there",
+      "kv: the backup has no consistent snapshot at this point: cross-partition transactions may be partly restored",
     );
   }
   const source = new BackupSource(context);
@@ -89,10 +89,16 @@ interface Given {
 
 function resumed(state: RestoreState, { clusterId, wanted, options }: Given): RestoreState {
   if (state.clusterId !== clusterId) {
-    throw new Exit(EXIT.conflict, `That restore was into cluster ${state.clusterId}: not this one`);
+    throw new Exit(
+      EXIT.conflict,
+      `Cannot resume: the restore was started on another cluster, ${state.clusterId}`,
+    );
   }
   if (state.at !== options.atText || state.fileBytes !== wanted.endBytes) {
-    throw new Exit(EXIT.conflict, `That restore was of another moment or file: --at ${state.at}`);
+    throw new Exit(
+      EXIT.conflict,
+      `Cannot resume: the restore was started with another file or restore point (--at ${state.at})`,
+    );
   }
   return state;
 }
@@ -106,7 +112,7 @@ async function fresh(
   if (count > 0 && !options.merge) {
     throw new Exit(
       EXIT.conflict,
-      `The cluster holds ${grouped(count)} keys; --merge restores among them`,
+      `The cluster holds ${grouped(count)} keys; use --merge to restore into a non-empty cluster`,
     );
   }
   return {
@@ -140,7 +146,7 @@ async function checkContent(
   context.note(`kv: cluster ${JSON.stringify(found)}`);
   throw new Exit(
     EXIT.error,
-    "The cluster does not hold what was restored: another client writes to it, or something is wrong",
+    "The cluster does not match the backup: either another client is writing to it, or the restore is faulty",
   );
 }
 
@@ -149,7 +155,7 @@ function report(context: Context, content: Content, isExact: boolean): void {
   context.tell(
     { content, checked: isExact },
     `restored ${grouped(lasting.count + expiring.count)} keys` +
-      (isExact ? `; the cluster's content is ${lasting.hash}, as the backup's` : ""),
+      (isExact ? `; the cluster's content hash ${lasting.hash} matches the backup` : ""),
   );
 }
 
@@ -196,7 +202,7 @@ class RestoreRun {
       this.#progress.finish();
     } catch (error) {
       this.#progress.clear();
-      this.#context.note("kv: cut off; go on with --resume");
+      this.#context.note("kv: restore incomplete; continue with --resume");
       throw error;
     }
   }

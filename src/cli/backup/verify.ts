@@ -29,16 +29,16 @@ export async function verify(
   await source.map();
   const found = await source.content();
   if (JSON.stringify(found) === JSON.stringify(content)) {
-    return context.note("kv: the cluster holds the same");
+    return context.note("kv: the cluster matches the backup");
   }
   const { lasting, expiring } = found;
   const where = found.lasting.hash === content.lasting.hash
-    ? "in keys that expire only"
-    : "in keys that don't expire";
+    ? "only in keys with a TTL"
+    : "in keys without a TTL";
   throw new Exit(
     EXIT.error,
-    `The cluster holds something else, ${where}: content ${lasting.hash}, ` +
-      `${grouped(lasting.count)} keys that don't expire, ${grouped(expiring.count)} that do`,
+    `The cluster differs from the backup ${where}: content ${lasting.hash}, ` +
+      `${grouped(lasting.count)} keys without a TTL, ${grouped(expiring.count)} with one`,
   );
 }
 
@@ -85,7 +85,7 @@ function print(context: Context, { path, state, moments }: WantedState, content:
   );
   const { lasting, expiring } = content;
   context.print(
-    `content ${lasting.hash}: ${grouped(lasting.count)} keys that don't expire, ` +
-      `${grouped(expiring.count)} that do`,
+    `content ${lasting.hash}: ${grouped(lasting.count)} keys without a TTL, ` +
+      `${grouped(expiring.count)} with one`,
   );
 }

@@ -32,7 +32,9 @@ export function openWanted(path: string, moment: Moment, mayBeUnfinished: boolea
   const finder = new MomentFinder(moment);
   const scan = scanBackup(path, ({ block }, state) => finder.take(block, state));
   const { state, damage, endBytes } = scan;
-  if (state.isEmpty) throw new Exit(EXIT.error, `${path} is no backup: ${damage ?? "it is empty"}`);
+  if (state.isEmpty) {
+    throw new Exit(EXIT.error, `${path} is not a backup: ${damage ?? "it is empty"}`);
+  }
   const missing = state.missing();
   const isFinished = state.trailer !== undefined && damage === undefined;
   if (!isFinished && (missing.length > 0 || !mayBeUnfinished)) {
@@ -48,10 +50,10 @@ export function openWanted(path: string, moment: Moment, mayBeUnfinished: boolea
 function unfinished(path: string, damage: string | undefined, missing: number[]): string {
   if (missing.length > 0) {
     const what = damage ?? "it was never finished";
-    return `${path}: ${what}; partitions without a whole copy: ${missing.join(", ")}`;
+    return `${path}: ${what}; partitions without a complete copy: ${missing.join(", ")}`;
   }
   return `${path}: ${damage ?? "it was never finished"}\n` +
-    "All partitions are copied: finish it with kv backup --resume, or take it as it is with --unfinished";
+    "All partitions are copied: finish it with kv backup --resume, or use it as it is with --unfinished";
 }
 
 /** A key's contribution to the content hash after its last change. */

@@ -27,24 +27,24 @@ interface BenchOptions {
 export function addBenchCommand(program: Command, run: Run): void {
   program.command("bench")
     .summary("measure throughput and latency")
-    .description("Measures throughput and latency of a simple load, and removes its keys again.")
-    .addOption(new Option("--mode <mode>", "what is done").choices(MODES).default("put"))
-    .option("--duration <duration>", "how long", "10s")
-    .option("--concurrency <n>", "operations on the way at once", parsePositive, 64)
-    .option("--size <bytes>", "of a value", parsePositive, 128)
-    .option("--keys <n>", "how many different ones", parsePositive, 10_000)
+    .description("Measures throughput and latency under a simple workload, then deletes its keys.")
+    .addOption(new Option("--mode <mode>", "workload").choices(MODES).default("put"))
+    .option("--duration <duration>", "length of the run", "10s")
+    .option("--concurrency <n>", "maximum operations in flight", parsePositive, 64)
+    .option("--size <bytes>", "value size", parsePositive, 128)
+    .option("--keys <n>", "number of distinct keys", parsePositive, 10_000)
     .option(
       "--rate <n>",
-      "operations a second, begun on time whatever the answers do",
+      "operations per second, on a fixed schedule",
       parsePositive,
     )
-    .option("--keep", "leave the keys there")
+    .option("--keep", "do not delete the keys afterwards")
     .addHelpText(
       "after",
       `
-mixed is one put in ten and else gets; txn sets 4 keys of one {tag}. Without --rate, each of the
---concurrency workers waits for its answer before it asks again; with it, latency counts from the moment
-at which an operation was due.
+mixed is 10% puts and 90% gets; txn sets 4 keys with the same {tag}. Without --rate, each of the
+--concurrency workers waits for a response before its next request. With --rate, latency is
+measured from the time at which an operation was scheduled.
 
   kv bench --mode get --duration 5s
   kv bench --rate 1000 --concurrency 256 -o json`,
@@ -110,7 +110,7 @@ class Measurement {
 
 async function bench(context: Context, _: string[], options: BenchOptions): Promise<void> {
   const durationMs = parseDuration(options.duration);
-  if (durationMs < 100) throw usage("--duration takes 100ms or more");
+  if (durationMs < 100) throw usage("--duration must be at least 100ms");
   const kv = await context.kv();
   if (options.mode === "get" || options.mode === "mixed") await fill(kv, options);
   const operation = operationOf(kv, options);

@@ -11,93 +11,109 @@ import { hashEndpoints } from "./hash.ts";
 
 export function addClusterCommands(program: Command, run: Run): void {
   const member = program.command("member").summary(
-    "the cluster's members: list, add, remove, drain",
+    "manage members: list, add, remove, drain",
   )
     .description("Lists and changes the members of the cluster.");
   member.command("list").description("Lists the members.").action(run(listMembers));
   member.command("add").argument("<peer>", "peer address of a running node: HOST:PORT")
-    .description("Takes in a running node that belongs to no cluster.")
+    .description("Adds a running node that does not belong to a cluster yet.")
     .action(run(async (context, [peer]) => {
       await (await context.kv()).admin.add(peer);
-      accepted(context, `${peer} is taken in`);
+      accepted(context, `adding ${peer}`);
     }));
   member.command("remove").argument("<node>", "name or nodeId")
-    .description("Moves a member's replicas elsewhere, and then lets it go.")
+    .description("Moves a member's replicas elsewhere, then removes it from the cluster.")
     .action(run(async (context, [node]) => {
       await (await context.kv()).admin.remove(node);
-      accepted(context, `${node} is removed once its replicas are elsewhere`);
+      accepted(context, `${node} will be removed once its replicas have moved`);
     }));
   for (const parent of [member, program]) {
     parent.command("drain")
-      .argument("[node]", "name or nodeId; with --check also the one node of --endpoints")
-      .description("Moves a member's replicas elsewhere; it stays a member.")
-      .option("--undo", "take a drain or a removal back")
-      .option("--check", "change nothing: may the node be stopped now? Exit code 5 if not")
+      .argument(
+        "[node]",
+        "name or nodeId; with --check, defaults to the single node in --endpoints",
+      )
+      .description("Moves a member's replicas elsewhere without removing the member.")
+      .option("--undo", "cancel a drain or a removal")
+      .option("--check", "only check whether the node can be stopped safely; exit code 5 if not")
       .action(run(drain));
   }
-  program.command("replicas").argument("[copies]", "of each partition, 1 to 7", parseCopies)
-    .summary("how many copies each partition has: show, set")
+  program.command("replicas").argument("[copies]", "replicas per partition, 1 to 7", parseCopies)
+    .summary("show or set the replication factor")
     .description(
-      "Shows how many copies each partition has, or changes it while the cluster goes on.",
+      "Shows the replication factor, or changes it while the cluster is running.",
     )
-    .option("--force", "fewer than three: a single lost disk can take acknowledged writes along")
+    .option(
+      "--force",
+      "allow fewer than three replicas; one lost disk can then lose acknowledged writes",
+    )
     .action(run(replicas));
   const level = program.command("level")
-    .summary("what the nodes may write: show, raise")
+    .summary("manage the feature level: show, raise")
     .description("Shows and raises the cluster's feature level.");
-  level.command("show").description("Shows the level, and the members that hold it back.").action(
+  level.command("show").description(
+    "Shows the feature level and the members that prevent raising it.",
+  ).action(
     run(showLevel),
   );
   level.command("raise")
     .description(
-      "After an upgrade: to the newest that every member knows. No node can go back then.",
+      "Raises the level to the highest that all members support. Nodes cannot be downgraded afterwards.",
     )
     .action(run(async (context) => {
       await (await context.kv()).admin.raiseLevel();
-      accepted(context, "the cluster uses all that its nodes know");
+      accepted(context, "the cluster uses the highest level that all members support");
     }));
   const partition = program.command("partition")
-    .summary("partitions, their replicas and leaders: list, move, transfer")
-    .description("Lists partitions, moves replicas and hands leaderships over.");
+    .summary("manage partitions: list, move, transfer")
+    .description("Lists partitions, moves replicas and transfers leadership.");
   partition.command("list").description("Lists the partitions.").action(run(listPartitions));
-  partition.command("move").argument("<partition>", "its number", parsePartition)
-    .requiredOption("--from <node>", "name or nodeId of the member that gives its replica up")
-    .requiredOption("--to <node>", "name or nodeId of the member that gets one")
+  partition.command("move").argument("<partition>", "partition number", parsePartition)
+    .requiredOption("--from <node>", "name or nodeId of the source member")
+    .requiredOption("--to <node>", "name or nodeId of the destination member")
     .description("Moves a replica of a partition from one member to another.")
     .action(run(async (context, [id], { from, to }: { from: string; to: string }) => {
       await (await context.kv()).admin.move(Number(id), from, to);
-      accepted(context, `partition ${id} moves from ${from} to ${to}`);
+      accepted(context, `moving partition ${id} from ${from} to ${to}`);
     }));
-  partition.command("transfer").argument("<partition>", "its number", parsePartition)
-    .argument("<node>", "name or nodeId of the member that shall lead")
-    .description("Hands the leadership of a partition over.")
+  partition.command("transfer").argument("<partition>", "partition number", parsePartition)
+    .argument("<node>", "name or nodeId of the new leader")
+    .description("Transfers the leadership of a partition.")
     .action(run(async (context, [id, node]) => {
       await (await context.kv()).admin.transfer(Number(id), node);
       accepted(context, `${node} leads partition ${id}`);
     }));
   const transactions = program.command("transactions")
-    .summary("over several partitions: abort")
-    .description("Helps transactions over several partitions to an end.");
-  transactions.command("abort").argument("<partition>", "the lost one's number", parsePartition)
+    .summary("manage cross-partition transactions: abort")
+    .description("Resolves stuck cross-partition transactions.");
+  transactions.command("abort").argument(
+    "<partition>",
+    "number of the lost partition",
+    parsePartition,
+  )
     .description(
-      "Frees keys that stay locked because a partition is lost for good. Of what was not acknowledged, half may stay.",
+      "Unlocks keys held by transactions with a permanently lost partition. Unacknowledged transactions may remain partly applied.",
     )
     .action(run(async (context, [id]) => {
       const count = await (await context.kv()).admin.abandon(Number(id));
-      accepted(context, `${count} transactions with partition ${id} were given up`);
+      accepted(context, `abandoned ${count} transactions with partition ${id}`);
     }));
-  const endpoint = program.command("endpoint").summary("how each node is: health, status, hash")
-    .description("Asks the nodes themselves: those of --endpoints, and all members they know.");
+  const endpoint = program.command("endpoint").summary(
+    "inspect individual nodes: health, status, hash",
+  )
+    .description(
+      "Queries each node directly: those in --endpoints and all members that they know.",
+    );
   endpoint.command("health").description(
-    "Is each node ready, with room for writes? Exit code 5 if one is not.",
+    "Checks that each node is ready and can accept writes. Exit code 5 if any is not.",
   )
     .action(run(health));
-  endpoint.command("status").description("What each node says of itself.").action(run(status));
+  endpoint.command("status").description("Shows each node's status.").action(run(status));
   endpoint.command("hash")
     .description(
       "Compares the replicas' state hashes at equal log positions. Exit code 1 if two differ.",
     )
-    .option("--partition <n>", "this partition only", parsePartition)
+    .option("--partition <n>", "compare only this partition", parsePartition)
     .action(run((context, _, options: { partition?: number }) => hashEndpoints(context, options)));
 }
 
@@ -110,11 +126,11 @@ async function drain(
   if (check && node === undefined && others.length === 0) {
     return await checkStop(context, { url: urlOf(address), name: address });
   }
-  if (node === undefined) throw usage("Name a node");
+  if (node === undefined) throw usage("Specify a node");
   if (check) return await checkStop(context, await endpointOf(context, node));
   const { admin } = await context.kv();
   await (undo ? admin.activate(node) : admin.drain(node));
-  accepted(context, undo ? `${node} takes replicas again` : `${node} is being drained`);
+  accepted(context, undo ? `${node} accepts replicas again` : `${node} is being drained`);
 }
 
 /** Looks up a member's endpoint by name or node ID. Throws `Exit` if there is no such member. */
@@ -144,7 +160,7 @@ async function checkStop(context: Context, endpoint: Endpoint): Promise<void> {
 
 function parseCopies(text: string): number {
   if (/^[1-7]$/.test(text)) return Number(text);
-  throw new InvalidArgumentError("It takes 1 to 7.");
+  throw new InvalidArgumentError("Expected an integer from 1 to 7.");
 }
 
 async function replicas(
@@ -156,22 +172,22 @@ async function replicas(
   if (copies === undefined) {
     const { copies, members } = await admin.view();
     const active = members.filter(({ state }) => state === "active").length;
-    const words = `${copies ?? "?"} copies of each partition, ${active} members to hold them`;
+    const words = `${copies ?? "?"} replicas per partition, ${active} active members`;
     return context.tell({ copies, members: active }, words);
   }
   const answer = await admin.setCopies(Number(copies), { force });
   const { missing, survives } = answer;
   context.tell(
     answer,
-    `accepted: ${copies} copies of each partition, which survive ${survives} lost node${
+    `accepted: ${copies} replicas per partition, tolerating ${survives} lost node${
       survives === 1 ? "" : "s"
-    }` + (missing === 0 ? "" : `; ${missing} of them wait for new members`),
+    }` + (missing === 0 ? "" : `; ${missing} of them are waiting for new members`),
   );
 }
 
 function parsePartition(text: string): number {
   if (/^\d{1,5}$/.test(text)) return Number(text);
-  throw new InvalidArgumentError("It takes a partition's number.");
+  throw new InvalidArgumentError("Expected a partition number.");
 }
 
 function accepted(context: Context, words: string): void {
@@ -241,7 +257,7 @@ async function listPartitions(context: Context): Promise<void> {
   const answers = await askAll<ClusterView>(asking, await endpointsOf(context), "/cluster");
   const views = answers.flatMap(({ body }) => body ?? []);
   const newest = newestOf(answers);
-  if (newest === undefined) throw new Exit(EXIT.unavailable, "No node answers");
+  if (newest === undefined) throw new Exit(EXIT.unavailable, "No node is reachable");
   const name = namesOf(newest);
   print(
     context,
@@ -331,6 +347,6 @@ async function status(context: Context): Promise<void> {
   );
   const down = answers.filter(({ body }) => body === undefined).length;
   if (down > 0) {
-    throw new Exit(EXIT.unavailable, `${down} of ${answers.length} nodes do not answer`);
+    throw new Exit(EXIT.unavailable, `${down} of ${answers.length} nodes did not respond`);
   }
 }

@@ -73,8 +73,8 @@ const SHELLS = { bash, zsh, fish } as const;
 export function addCompletionCommand(program: Command, run: Run): void {
   program.command("completion")
     .addArgument(new Argument("<shell>").choices(Object.keys(SHELLS)))
-    .summary("print a script that completes commands in a shell")
-    .description("Prints a script that lets a shell complete commands and options.")
+    .summary("print a shell completion script")
+    .description("Prints a script that completes commands and options in a shell.")
     .addHelpText("after", "\n  source <(kv completion bash)")
     .action(run((context: Context, [shell]) => {
       const nodes = nodesOf(program, [], []);

@@ -17,41 +17,48 @@ interface WaitOptions {
 
 export function addCoordinationCommands(program: Command, run: Run): void {
   program.command("incr").argument("<key>").argument("[amount]", "may be negative", "1")
-    .summary("add to a number").allowUnknownOption()
-    .description("Adds to a whole number and prints the sum. A missing key counts as 0.")
+    .summary("increment a counter").allowUnknownOption()
+    .description("Adds to an integer and prints the result. A missing key counts as 0.")
     .addHelpText("after", "\n  kv incr visits\n  kv incr stock/apples -3")
     .action(run(increment));
-  program.command("lock").argument("<name>").argument("<command...>", "what to run meanwhile")
+  program.command("lock").argument("<name>").argument(
+    "<command...>",
+    "command to run while holding the lock",
+  )
     .summary("run a command while holding a lock")
-    .description("Waits for the lock, runs the command, and ends with its exit code.")
-    .option("--wait <duration>", "give up after this; without it, wait as long as it takes")
-    .option("--ttl <duration>", "how long others wait for a holder that has gone [10s]")
+    .description("Waits for the lock, runs the command, and exits with the command's exit code.")
+    .option("--wait <duration>", "maximum time to wait for the lock [no limit]")
+    .option("--ttl <duration>", "time after which a crashed holder loses the lock [10s]")
     .addHelpText(
       "after",
       `
-The command gets the signals that kv gets, and is ended if the lock is lost. The lock is released when all
-that the command has started has ended, too. PONTOON_LOCK_TOKEN tells it a number that grows from holder to
-holder. Exit code 5 if the lock could not be had in time or was lost, 127 if there is no such command.
+Signals are forwarded to the command, which is terminated if the lock is lost. The lock is released
+once the command and all its child processes have exited. PONTOON_LOCK_TOKEN holds a fencing token
+that increases with each holder. Exit code 5 if the wait timed out or the lock was lost, 127 if the
+command was not found.
 
   kv lock nightly ./backup.sh --full
   kv lock --wait 10m nightly ./backup.sh --full`,
     )
     .action(run(lock));
-  program.command("elect").argument("<name>").argument("[value]", "who you are")
-    .summary("stand for an election, or see who leads")
+  program.command("elect").argument("<name>").argument(
+    "[value]",
+    "value that identifies this candidate",
+  )
+    .summary("campaign in an election, or show its leader")
     .description(
-      "With a value: waits until it leads, prints its token, and leads until it is ended.",
+      "With a value, waits to be elected, prints the fencing token, and leads until stopped.",
     )
-    .option("--ttl <duration>", "how long others wait for a leader that has gone [10s]")
+    .option("--ttl <duration>", "time after which a crashed leader loses its leadership [10s]")
     .addHelpText(
       "after",
-      "\n  kv elect cron            who leads?\n  kv elect cron $HOSTNAME  lead",
+      "\n  kv elect cron            show the leader\n  kv elect cron $HOSTNAME  campaign",
     )
     .action(run(elect));
 }
 
 async function increment(context: Context, [key, amount]: string[]): Promise<void> {
-  if (!/^[+-]?\d+$/.test(amount)) throw usage(`incr takes a whole number: got ${amount}`);
+  if (!/^[+-]?\d+$/.test(amount)) throw usage(`The amount must be an integer: got ${amount}`);
   const kv = await context.kv();
   const signal = context.interrupted;
   const result = await kv.increment(context.key(key), BigInt(amount), { signal });
@@ -72,12 +79,14 @@ async function lock(context: Context, args: string[], options: WaitOptions): Pro
     lease = await kv.lock(name, { ttlMs, timeoutMs, signal: context.interrupted });
   } catch (error) {
     if (!(error instanceof DOMException) || context.interrupted.aborted) throw error;
-    throw new Exit(EXIT.unavailable, `The lock ${name} could not be had within ${options.wait}`);
+    throw new Exit(EXIT.unavailable, `Cannot acquire lock ${name} within ${options.wait}`);
   }
   const code = await runHolding(context, lease, command, rest);
   const isLost = lease.signal.aborted;
   await lease.release();
-  if (isLost) throw new Exit(EXIT.unavailable, `The lock ${name} was lost, and the command ended`);
+  if (isLost) {
+    throw new Exit(EXIT.unavailable, `The lock ${name} was lost, so the command was terminated`);
+  }
   if (code !== 0) throw new Exit(code as typeof EXIT.error, "");
 }
 

@@ -31,14 +31,16 @@ interface Row {
 
 function prefixOf(name: string): string {
   if (NAME.test(name)) return `{deno/${name}}:`;
-  throw usage("A database's name has 1 to 64 letters, digits, dots, dashes and underscores");
+  throw usage("A database name must have 1 to 64 letters, digits, dots, dashes or underscores");
 }
 
 export function addDenoKvCommands(program: Command, run: Run): void {
-  const deno = program.command("deno").summary("databases of programs that use Deno.openKv()")
-    .description('Databases of programs that call Deno.openKv("http://NODE/kv/NAME").');
-  deno.command("list").argument("<name>", "the database")
-    .description("Lists keys and values as the programs see them, in their order.")
+  const deno = program.command("deno").summary("inspect Deno KV databases")
+    .description(
+      'Inspects the databases that programs open with Deno.openKv("http://NODE/kv/NAME").',
+    );
+  deno.command("list").argument("<name>", "database name")
+    .description("Lists decoded keys and values in Deno KV key order.")
     .addHelpText("after", "\n  kv deno list shop")
     .action(run(list));
 }
@@ -69,7 +71,7 @@ async function rowsOf(file: string): Promise<{ count: number; rows: Iterable<Row
     const rows = database.prepare("select k, v, v_encoding, expiration_ms from kv order by k");
     return { count, rows: rows.iterate() as Iterable<unknown> as Iterable<Row> };
   } catch (cause) {
-    throw new Exit(EXIT.error, `${file} can't be read as a file of Deno KV: ${reasonOf(cause)}`);
+    throw new Exit(EXIT.error, `Cannot read ${file} as a Deno KV database: ${reasonOf(cause)}`);
   }
 }
 
@@ -101,7 +103,7 @@ export async function importDenoKv(
     if (contentType === undefined) {
       throw new Exit(
         EXIT.error,
-        `${file} holds a value of encoding ${v_encoding}, which is not known`,
+        `Cannot import ${file}: unknown value encoding ${v_encoding}`,
       );
     }
     const key = new Uint8Array(prefix.length + k.length);
@@ -113,8 +115,8 @@ export async function importDenoKv(
   }
   await flush();
   progress.finish();
-  if (expired > 0) context.note(`${expired} entries had expired`);
+  if (expired > 0) context.note(`${expired} expired entries were skipped`);
   const { skipped } = filler;
-  if (skipped > 0) context.note(`${skipped} keys were there already and are as they were`);
-  context.note(`Programs find it at Deno.openKv("http://NODE/kv/${name}")`);
+  if (skipped > 0) context.note(`${skipped} keys already existed and were skipped`);
+  context.note(`Open the database with Deno.openKv("http://NODE/kv/${name}")`);
 }

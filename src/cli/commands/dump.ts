@@ -19,48 +19,52 @@ const PAGE_SIZE = 2000;
 
 export function addDumpCommands(program: Command, run: Run): void {
   const exporting = program.command("export").argument("[file]", '"-" is standard output', "-")
-    .summary("write keys and values to a file")
-    .description("Writes keys and values as lines of JSON, in key order.");
+    .summary("export keys and values to a file")
+    .description("Writes keys and values as JSON lines, in key order.");
   addRangeOptions(exporting);
-  exporting.option("--resume", "go on where an export to this file was cut off")
+  exporting.option("--resume", "continue an interrupted export to this file")
     .addHelpText(
       "after",
       `
-Each line holds a key, its value as text or base64, content type, revision and time left to live; the last
-line says {"done":true}. A structure too long for one request has several lines, by "part". All of it is as of
-one moment, between two writes or transactions: accounts add up. The nodes keep that moment while it is read. If
-one can't, an export to a file begins anew; to a pipe, or with --resume, it goes on with a later moment, and the
-last line says "oneMoment":false. What is needed to resume stands in FILE.resume until the export is done.
+Each line holds a key, its value as text or base64, its content type, revision and remaining TTL.
+The last line has {"done":true}. A collection too large for one request spans several lines,
+numbered by "part".
+
+The export is a consistent snapshot: no transaction is partly included. If a node loses the
+snapshot, an export to a file restarts. An export to a pipe, or with --resume, continues from a
+later snapshot, and its last line has "oneMoment":false. Progress is saved in FILE.resume until the
+export completes.
 
   kv export backup.ndjson
   kv export --prefix user/ - | gzip > users.gz`,
     )
     .action(run(exportKeys));
   program.command("import").argument("[file]", '"-" is standard input', "-")
-    .summary("read keys and values from a file")
+    .summary("import keys and values from a file")
     .description(
-      "Sets every key of an export, or of lines like it. What is there already is replaced.",
+      "Sets every key in an export, or in a file of the same format. Existing keys are overwritten.",
     )
-    .option("--if-absent", "leave keys alone that exist")
-    .option("--redis <host:port>", "read the keys of a running Redis instead of a file")
+    .option("--if-absent", "skip keys that already exist")
+    .option("--redis <host:port>", "import from a running Redis server instead of a file")
     .option("--match <pattern>", "with --redis: only keys that match, as in SCAN")
-    .option("--resume", "go on where an import of this file was cut off")
-    .option("--deno-kv <file>", "a local file of Deno KV, into a database for Deno.openKv()")
-    .option("--database <name>", "the name of that database [default]")
+    .option("--resume", "continue an interrupted import of this file")
+    .option("--deno-kv <file>", "import a local Deno KV file into a database for Deno.openKv()")
+    .option("--database <name>", "with --deno-kv: target database name [default]")
     .addOption(
       new Option(
         "--json-strings <kind>",
-        "strings under a JSON content type: the text of JSON, as in exports, or the value itself",
+        "how to read a string with a JSON content type: as JSON text, like exports, or as the value itself",
       ).choices(["text", "value"]).default("text"),
     )
     .addHelpText(
       "after",
       `
-Lines are taken in their order: of two with one key the later one stays. Keys live as long as they had left
-when they were exported. Doing it twice changes nothing but revisions. What is needed to resume stands in
-FILE.imported until the import is done.
+If two lines have the same key, the later line wins. Keys get the TTL that remained when they were
+exported. Repeating an import changes only revisions. Progress is saved in FILE.imported until the
+import completes.
 
-Lines of your own name a key, and its value as text in quotes or as JSON; "ttl" is in seconds:
+A line needs a key and a value, which is a string or any other JSON. "ttl" is in seconds:
+
   {"key":"greeting","value":"hello","ttl":30}
   {"key":"user/7","value":{"name":"Ada"}}
 
@@ -82,7 +86,7 @@ async function importFromAnywhere(
     if (match !== undefined) throw usage("--match needs --redis");
     return await importKeys(context, files, options);
   }
-  if (files[0] !== "-") throw usage("--redis and a file exclude each other");
+  if (files[0] !== "-") throw usage("--redis cannot be combined with a file");
   await importFromRedis(context, { redis, match, ifAbsent });
 }
 
@@ -118,7 +122,11 @@ async function exportKeys(
   const selector = { prefix, start, end };
   const begun = options.resume ? stateToResume<ExportState>(`${file}.resume`) : undefined;
   if (begun !== undefined && JSON.stringify(begun.selector) !== JSON.stringify(selector)) {
-    throw usage(`${file} was begun with other keys: ${JSON.stringify(begun.selector)}`);
+    throw usage(
+      `Cannot resume: ${file} was started with another key range: ${
+        JSON.stringify(begun.selector)
+      }`,
+    );
   }
   const kv = await context.kv();
   const beginning: ExportState = { count: 0, sizeBytes: 0, selector, oneMoment: true };
@@ -137,19 +145,19 @@ async function exportKeys(
       const isOlder = moment !== undefined && error instanceof PontoonError &&
         (error.code === "feature-level" || error.code === "invalid-parameter");
       if (!isLost && !isOlder) {
-        if (resumable) context.note("kv: cut off; go on with --resume");
+        if (resumable) context.note("kv: export incomplete; continue with --resume");
         throw error;
       }
       const mayBegin = resumable && hasMoved && beginnings < BEGINNINGS_MAX;
       if (isLost && (mayBegin || run.state.count === 0)) {
-        context.note(`kv: beginning anew: ${messageOf(error)}`);
+        context.note(`kv: restarting the export: ${messageOf(error)}`);
         beginnings++;
         run.state = beginning;
       } else {
         run.mixMoments(
           isLost
-            ? "the rest is as of a later moment than the beginning"
-            : "each page is as of its own moment",
+            ? "the rest of the export uses a later snapshot"
+            : "the export is not a consistent snapshot",
           error,
         );
       }
@@ -256,7 +264,7 @@ class ExportRun implements Disposable {
       } catch (error) {
         // Output to a pipe cannot be undone, so emit the collection again starting at part 1.
         if (this.#resumable || !isGone(error)) throw error;
-        this.mixMoments(`${keyText(entry.key)} is as of now`, error);
+        this.mixMoments(`${keyText(entry.key)} is exported in its current state`, error);
         yield* linesOfParts(this.#kv, entry, { signal: options.signal });
       }
     }

@@ -48,22 +48,25 @@ interface FollowState {
 }
 
 export function addFollowCommand(program: Command, run: Run): void {
-  program.command("follow").argument("<from>", "nodes of the old cluster, with commas")
-    .argument("<to>", "nodes of the new one, which is empty")
-    .summary("move a living cluster into a new one")
+  program.command("follow").argument("<from>", "comma-separated nodes of the old cluster")
+    .argument("<to>", "comma-separated nodes of the new, empty cluster")
+    .summary("migrate a running cluster to a new one")
     .description(
-      "Copies every key into a new cluster, of any number of nodes and partitions, and follows what changes.",
+      "Copies every key to a new cluster with any number of nodes and partitions, then replicates changes.",
     )
-    .option("--finish", "hand over: stop writing to the old cluster first")
-    .option("--state <file>", "how far it has come", "follow.state")
-    .option("--to-token-file <file>", "holds the token of the new cluster [that of the old one]")
+    .option("--finish", "cut over; stop writing to the old cluster first")
+    .option("--state <file>", "checkpoint file", "follow.state")
+    .option(
+      "--to-token-file <file>",
+      "file with the new cluster's bearer token [the old cluster's token]",
+    )
     .addHelpText(
       "after",
       `
-It goes on until Ctrl-C, and after that where it was. To hand over, stop your writers, run the same command
-with --finish, which takes about a second, and point your programs at the new cluster. It says what, if
-anything, is not there yet. Revisions are the new cluster's own. Locks and leases are not taken along, nor is
-what protects writes against being done twice.
+The command runs until Ctrl-C and resumes from its checkpoint when restarted. To cut over, stop
+your writers, run the same command with --finish (about a second), and point your clients at the
+new cluster. It reports any changes that may be missing. The new cluster assigns new revisions.
+Locks, leases and idempotency records are not migrated.
 
   kv follow http://old1:7001 http://new1:7001
   kv follow http://old1:7001 http://new1:7001 --finish`,
@@ -82,10 +85,12 @@ async function follow(
 ): Promise<void> {
   let state = readState<FollowState>(file);
   if (state !== undefined && (state.from !== from || state.to !== to)) {
-    throw usage(`${file} is about ${state.from} and ${state.to}: name another one with --state`);
+    throw usage(
+      `${file} belongs to a migration from ${state.from} to ${state.to}: choose another file with --state`,
+    );
   }
   if (finish && state === undefined) {
-    throw new Exit(EXIT.error, `There is nothing to finish: ${file} does not exist`);
+    throw new Exit(EXIT.error, `Cannot finish: ${file} does not exist`);
   }
   const { timeoutMs, token } = context;
   const toToken = toTokenFile === undefined ? token : Deno.readTextFileSync(toTokenFile).trim();
@@ -94,11 +99,11 @@ async function follow(
     throw finish ? unreachable(state!, cause) : cause;
   });
   if (state === undefined && await target.count() > 0) {
-    throw new Exit(EXIT.conflict, "The new cluster holds keys already: follow fills an empty one");
+    throw new Exit(EXIT.conflict, "Cannot start: the new cluster is not empty");
   }
   const lease = await target.tryLock(LOCK);
   if (lease === undefined) {
-    throw new Exit(EXIT.conflict, "Another kv follow writes to that cluster: stop it first");
+    throw new Exit(EXIT.conflict, "Another kv follow is writing to the new cluster: stop it first");
   }
   try {
     const work = new Following(context, source, target);
@@ -112,10 +117,10 @@ async function follow(
   removeState(file);
   // Print this first: writers wait for it, and counting takes time proportional to the data.
   context.print(
-    "The new cluster has all that the old one had acknowledged: writers can go on there",
+    "The new cluster has every write that the old one acknowledged: writers can switch to it",
   );
   const [before, now] = await Promise.all([source.count(), target.count()]);
-  const differs = "keys that expire, or hold a lock, differ. kv verify --cluster compares contents";
+  const differs = "keys with a TTL and lock keys can differ. kv verify --cluster compares contents";
   context.note(
     `It holds ${now} keys${before === now ? "" : `, the old one ${before}: ${differs}`}`,
   );
@@ -124,8 +129,8 @@ async function follow(
 function unreachable({ at }: FollowState, cause: unknown): Exit {
   return new Exit(
     EXIT.error,
-    `The old cluster does not answer: ${messageOf(cause)}\n` +
-      `The new one has everything that was acknowledged before ${at}. What came later is missing.`,
+    `Cannot reach the old cluster: ${messageOf(cause)}\n` +
+      `The new one has everything that was acknowledged before ${at}. Later writes are missing.`,
   );
 }
 
@@ -168,7 +173,7 @@ class Following {
   async follow(cursor: string, keep: Keep): Promise<void> {
     const signal = this.#context.interrupted;
     this.#context.note(
-      "Following. Ctrl-C stops it; the same command goes on, and --finish hands over",
+      "Following. Press Ctrl-C to stop; run the same command to resume, or add --finish to cut over",
     );
     let next = cursor;
     while (!signal.aborted) {
@@ -179,7 +184,7 @@ class Following {
       } catch (cause) {
         if (signal.aborted) return;
         if (!(cause instanceof PontoonError && cause.retryable)) throw explained(cause);
-        this.#context.note(`kv: ${messageOf(cause)}; going on`);
+        this.#context.note(`kv: ${messageOf(cause)}; retrying`);
         await this.#context.pause(INTERVAL_MS);
       }
     }
@@ -202,15 +207,15 @@ class Following {
     if (!complete) {
       throw new Exit(
         EXIT.error,
-        "Some partition of the old cluster has no leader: its last changes may be missing here. Try again once it has one",
+        "Cannot finish: a partition of the old cluster has no leader, so its latest changes may be missing. Retry once it has one",
       );
     }
     if (changed.length > 0) {
       const keys = [...new Set(changed.map(({ key }) => keyText(key)))];
       throw new Exit(
         EXIT.conflict,
-        `The old cluster is still written to: ${keys.slice(0, KEYS_SHOWN_MAX).join(", ")}` +
-          `${keys.length > KEYS_SHOWN_MAX ? " and others" : ""}. Stop its writers, and try again`,
+        `The old cluster is still receiving writes: ${keys.slice(0, KEYS_SHOWN_MAX).join(", ")}` +
+          `${keys.length > KEYS_SHOWN_MAX ? " and others" : ""}. Stop its writers and try again`,
       );
     }
   }
@@ -244,8 +249,8 @@ function explained(cause: unknown): unknown {
   return cause instanceof PontoonError && cause.code === "history-gone"
     ? new Exit(
       EXIT.error,
-      "The old cluster no longer keeps the changes since the last look: it changes faster than they are " +
-        "copied, or the follower stood still for long. Empty the new cluster, delete the state, begin anew",
+      "The old cluster no longer has the changes since the last poll: it changes faster than they are " +
+        "copied, or kv follow was stopped for too long. Empty the new cluster, delete the state file and start again",
     )
     : cause;
 }

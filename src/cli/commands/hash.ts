@@ -58,7 +58,9 @@ export async function hashEndpoints(
     const names = different.map(({ partition }) => partition).join(", ");
     throw new Exit(EXIT.error, `Replicas have diverged: partition ${names}`);
   }
-  if (silent.length > 0) throw new Exit(EXIT.unavailable, `${silent.length} nodes gave no hashes`);
+  if (silent.length > 0) {
+    throw new Exit(EXIT.unavailable, `${silent.length} nodes returned no hashes`);
+  }
   if (comparisons.some(({ verdict }) => verdict === "moving")) {
     throw new Exit(
       EXIT.unavailable,

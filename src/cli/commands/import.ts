@@ -63,7 +63,7 @@ export async function importKeys(
   if (options.denoKv !== undefined) {
     return await importDenoKv(context, options.denoKv, options.database, options.ifAbsent);
   }
-  if (options.database !== undefined) throw usage("--database goes with --deno-kv");
+  if (options.database !== undefined) throw usage("--database needs --deno-kv");
   const size = file === "-" ? undefined : sizeOfFile(file);
   const resumable = size !== undefined;
   if (options.resume && !resumable) throw usage("--resume needs a file");
@@ -98,7 +98,7 @@ export async function importKeys(
     // Import the lines that precede an invalid line.
     if (!run.filler.isEmpty) await flush();
     progress.clear();
-    if (resumable && run.count > 0) context.note("kv: cut off; go on with --resume");
+    if (resumable && run.count > 0) context.note("kv: import incomplete; continue with --resume");
     throw error;
   }
   if (resumable) removeState(stateFile);
@@ -109,7 +109,7 @@ export async function importKeys(
 /** Returns the size of a regular file, or undefined for a pipe or terminal. */
 function sizeOfFile(file: string): number | undefined {
   const { isFile, isDirectory, size } = Deno.statSync(file);
-  if (isDirectory) throw usage(`${file} is a folder`);
+  if (isDirectory) throw usage(`${file} is a directory`);
   return isFile ? size : undefined;
 }
 
@@ -196,7 +196,7 @@ class Import {
     if (done !== true || key !== undefined || key64 !== undefined) return false;
     if (typeof count === "number" && count !== this.#countOfExport) {
       this.#context.note(
-        `The export held ${count} keys, this file has ${this.#countOfExport} of them`,
+        `The export had ${count} keys, but this file has ${this.#countOfExport} of them`,
       );
     }
     this.#ended = true;
@@ -218,7 +218,7 @@ class Import {
 
   #operationOf(document: LineDocument, number: number): Change {
     const { members } = document;
-    if ("op" in members) throw new TypeError('it has an "op": kv batch runs such lines');
+    if ("op" in members) throw new TypeError('unexpected field "op": use kv batch for such lines');
     assertKnown(document, MEMBERS);
     const key = keyOf(document);
     const { value, contentType, isGuess } = valueOf(document, this.#options.jsonStrings ?? "text");
@@ -260,14 +260,14 @@ class Import {
     const context = this.#context;
     const skipped = this.#skippedParts + this.filler.skipped;
     if (skipped > 0) {
-      context.note(`${skipped} keys were there already and are as they were`);
+      context.note(`${skipped} keys already existed and were skipped`);
     }
     if (this.#ended) return;
-    context.note("The last line is no end line: if this was an export, it was cut off");
+    context.note("The input has no end line: if it is an export, it is truncated");
     if (this.#guesses === 0) return;
     const more = this.#guesses === 1 ? "" : `, and ${this.#guesses - 1} like it`;
     context.note(
-      `${this.#firstGuess}${more} was read as the text of JSON, as in an export, not as a string: ` +
+      `${this.#firstGuess}${more} was read as JSON text, as in an export, not as a string: ` +
         "--json-strings value keeps strings",
     );
   }

@@ -54,7 +54,9 @@ class Source implements Disposable {
     const text = address.includes("://") ? address : `redis://${address}`;
     const url = URL.canParse(text) ? new URL(text) : undefined;
     if (url?.protocol !== "redis:" || url.hostname === "") {
-      throw usage(`--redis takes HOST:PORT or redis://USER:PASSWORD@HOST:PORT/DB: got ${address}`);
+      throw usage(
+        `--redis must be HOST:PORT or redis://USER:PASSWORD@HOST:PORT/DB: got ${address}`,
+      );
     }
     const hostname = url.hostname.replace(/^\[|\]$/g, "");
     const database = url.pathname.slice(1) || undefined;
@@ -63,7 +65,7 @@ class Source implements Disposable {
       const connection = await Deno.connect({ hostname, port: Number(url.port || 6379) });
       source = new Source(connection, database);
     } catch (cause) {
-      throw new Exit(EXIT.error, `Cannot reach the Redis at ${url.host}: ${messageOf(cause)}`);
+      throw new Exit(EXIT.error, `Cannot reach Redis at ${url.host}: ${messageOf(cause)}`);
     }
     const [user, password] = [url.username, url.password].map(decodeURIComponent);
     if (password !== "") {
@@ -86,7 +88,7 @@ class Source implements Disposable {
     }
     while (this.#early.length < commands.length) {
       const count = await this.#connection.read(this.#buffer);
-      if (count === null) throw new Exit(EXIT.error, "The Redis has closed the connection");
+      if (count === null) throw new Exit(EXIT.error, "Redis closed the connection");
       this.#early.push(...this.#parser.take(this.#buffer.subarray(0, count)));
     }
     return this.#early.splice(0, commands.length);
@@ -96,7 +98,7 @@ class Source implements Disposable {
   async one(words: readonly string[]): Promise<Received> {
     const [reply] = await this.all([words]);
     if (!(reply instanceof ServerError)) return reply;
-    throw new Exit(EXIT.error, `The Redis refused ${words[0]}: ${reply.message}`);
+    throw new Exit(EXIT.error, `Redis rejected ${words[0]}: ${reply.message}`);
   }
 
   [Symbol.dispose](): void {
@@ -172,9 +174,9 @@ async function partsOf(source: Source, run: RedisImport): Promise<Part[]> {
   }));
   for (const { from, keys } of databases.filter(({ to }) => to >= DATABASES)) {
     run.note(
-      `The ${keys} keys of database ${from} are left out: there are databases 0 to ${
+      `Skipping the ${keys} keys of database ${from}: only databases 0 to ${
         DATABASES - 1
-      }`,
+      } are supported`,
     );
   }
   if (databases.length > 0) return databases.filter(({ to }) => to < DATABASES);
@@ -240,10 +242,10 @@ function structureOf({ value, contentType }: PutOperation): ShortStructure | und
 
 /** Reasons for skipping keys, worded to follow "N keys". */
 const REASONS = {
-  form: "hold what the cluster has no form for",
-  size: "hold more than a value may have in one string or member",
+  form: "have an unsupported type",
+  size: "exceed the size limit for a string or member",
   name:
-    `are empty, or longer than ${KEY_SIZE_BYTES_MAX} bytes, or named as keys of other databases`,
+    `have names that are empty, longer than ${KEY_SIZE_BYTES_MAX} bytes, or reserved for other databases`,
 } as const;
 
 class RedisImport {
@@ -408,13 +410,13 @@ class RedisImport {
   report(): void {
     const present = this.#longPresent + this.#filler.skipped;
     if (present > 0) {
-      this.note(`${present} keys were there already and are as they were`);
+      this.note(`${present} keys already existed and were skipped`);
     }
     for (const [why, { count, names }] of Object.entries(this.#leftOut)) {
       if (count === 0) continue;
       const more = count > names.length ? ` and ${grouped(count - names.length)} more` : "";
       const reason = REASONS[why as keyof typeof REASONS];
-      this.note(`${grouped(count)} keys ${reason}, and were left out: ${names.join(", ")}${more}`);
+      this.note(`${grouped(count)} keys ${reason}, and were skipped: ${names.join(", ")}${more}`);
     }
   }
 }

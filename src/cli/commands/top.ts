@@ -30,16 +30,17 @@ interface TopOptions {
 
 export function addTopCommand(program: Command, run: Run): void {
   program.command("top")
-    .summary("watch the cluster live")
-    .description("Shows throughput, latency, leaders and lag, live. q or Ctrl-C ends it.")
-    .option("--interval <duration>", "time from look to look", "1s")
-    .option("--count <n>", "end after n looks", parsePositive)
+    .summary("monitor the cluster live")
+    .description("Shows live throughput, latency, leaders and lag. Press q or Ctrl-C to exit.")
+    .option("--interval <duration>", "time between samples", "1s")
+    .option("--count <n>", "exit after n samples", parsePositive)
     .addHelpText(
       "after",
       `
-"entries" are log entries committed a second, over all partitions: writes, and little else. "read" is one
-linearizable read, by the SDK. Lag is how many entries the slowest replica is behind. Without a terminal,
-or with -o raw, there is one line a look; with -o json, one document.
+"entries" is the number of log entries committed per second in all partitions, mostly writes.
+"read" is the latency of one linearizable read through the SDK. "lag" is the number of entries by
+which the slowest replica is behind. Without a terminal, or with -o raw or -o json, each sample is
+one line.
 
   kv top
   kv top --count 1 -o json`,
@@ -60,7 +61,7 @@ async function lookAt(context: Context, kv: Kv, intervalMs: number): Promise<Loo
 
 async function top(context: Context, _: string[], options: TopOptions): Promise<void> {
   const intervalMs = parseDuration(options.interval);
-  if (intervalMs < INTERVAL_MS_MIN) throw usage(`--interval takes ${INTERVAL_MS_MIN}ms or more`);
+  if (intervalMs < INTERVAL_MS_MIN) throw usage(`--interval must be at least ${INTERVAL_MS_MIN}ms`);
   const { out } = context.io;
   const form = context.form(out.isTerminal ? "table" : "raw");
   const live = form === "table" && out.isTerminal;

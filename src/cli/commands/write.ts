@@ -41,20 +41,20 @@ const CANNOT_CLEAR: ReadonlySet<string> = new Set(["feature-level", "method-not-
 export function addWriteCommands(program: Command, run: Run): void {
   program.command("put").alias("set").argument("<key>").argument("<value>")
     .summary("set a key")
-    .description('Sets a key. A value of "-" is read from standard input, to the byte.')
-    .option("--ttl <duration>", "the key expires by itself after this: 30s, 5m, 1.5h, 2d")
+    .description('Sets a key. A value of "-" is read from standard input, byte for byte.')
+    .option("--ttl <duration>", "expire the key after this duration: 30s, 5m, 1.5h, 2d")
     .option(
       "--if-revision <n>",
-      "only if the key is at this revision; 0: only if it is absent",
+      "only if the key is at this revision; 0 means absent",
       parseCount,
     )
-    .option("--json", "the value is JSON, and is checked")
-    .option("--content-type <type>", "what the value is")
+    .option("--json", "validate the value and store it as JSON")
+    .option("--content-type <type>", "content type of the value")
     .addHelpText(
       "after",
       `
-Exit code 4 if --if-revision does not hold; 6 if nobody can say whether it was done. Text is kept as
-text/plain; standard input that is no UTF-8 as application/octet-stream.
+Exit code 4 if --if-revision does not match, 6 if the outcome is unknown. Text is stored as
+text/plain, and standard input that is not UTF-8 as application/octet-stream.
 
   kv put greeting hello
   kv put --json user/7 '{"name":"Ada"}'
@@ -63,45 +63,49 @@ text/plain; standard input that is no UTF-8 as application/octet-stream.
     )
     .action(run(put));
   const del = program.command("del").aliases(["delete", "rm"]).argument("[keys...]")
-    .summary("remove keys")
-    .description("Removes keys. Exit code 3 if there was none of them.")
+    .summary("delete keys")
+    .description("Deletes keys. Exit code 3 if none of them existed.")
     .option("--if-revision <n>", "only if the (single) key is at this revision", parseCount);
   addRangeOptions(del);
   del.addHelpText(
     "after",
     `
   kv del greeting
-  kv del --prefix session/              every key that begins so, however many; not at one moment`,
+  kv del --prefix session/              any number of keys; not atomic`,
   ).action(run(remove));
   program.command("txn").argument(
     "[file]",
-    'the transaction\'s document; "-" is standard input',
+    'JSON file with the transaction; "-" is standard input',
     "-",
   )
-    .summary("compare, then do one of two lists of operations, atomically")
+    .summary("run an atomic if/then/else transaction")
     .description(
-      "Runs a transaction. It is fastest within one partition, where keys with the same {tag} are.",
+      "Runs a transaction. It is fastest within one partition; keys with the same {tag} share one.",
     )
     .addHelpText(
       "after",
       `
-The document is that of POST /txn:
+The input is the request body of POST /txn:
 
   {"if":   [{"key":"{ada}balance","revision":7}],
    "then": [{"op":"put","key":"{ada}balance","json":90},{"op":"put","key":"{ada}last","value":"withdrawal"}],
    "else": [{"op":"get","key":"{ada}balance"}]}
 
-"if" compares revision, createRevision, exists or value, with "op" =, !=, < or >. Exit code 4 if "else" was done.
-Operations and their members, KEY being "key" or "key64", VALUE "value" or "json":
+"if" compares revision, createRevision, exists or value, with "op" =, !=, < or >. Exit code 4 if
+"else" ran. Operations and their fields, where KEY is "key" or "key64" and VALUE is "value" or "json":
 
 ${OPERATIONS}
 
   echo '{"then":[{"op":"put","key":"a","value":"x"}]}' | kv txn`,
     )
     .action(run(txn));
-  program.command("batch").argument("[file]", 'operations, one a line; "-" is standard input', "-")
+  program.command("batch").argument(
+    "[file]",
+    'file with one operation per line; "-" is standard input',
+    "-",
+  )
     .summary("run many independent operations")
-    .description("Runs operations, one JSON document a line, each by itself: none undoes another.")
+    .description("Runs one JSON operation per line. Each succeeds or fails independently.")
     .addHelpText(
       "after",
       `
@@ -110,7 +114,7 @@ ${OPERATIONS}
   {"op":"put","key":"c","json":{"any":"JSON"}}
   {"op":"delete","key64":"_w"}
 
-Prints one result a line, in order. The exit code is that of the worst of them.`,
+Prints one result per line, in input order, and exits with the highest of their exit codes.`,
     )
     .action(run(batch));
 }
@@ -126,7 +130,7 @@ async function put(context: Context, [name, text]: string[], options: PutOptions
   const key = context.key(name);
   const { ttl, ifRevision, json } = options;
   if (json && options.contentType !== undefined) {
-    throw usage("--json is a --content-type by itself");
+    throw usage("--json cannot be combined with --content-type");
   }
   const contentType = json ? "application/json" : options.contentType;
   let value: string | Uint8Array = text;
@@ -152,7 +156,7 @@ async function put(context: Context, [name, text]: string[], options: PutOptions
 
 function conflict(key: Key, revision: number): Exit {
   const words = revision === 0 ? "does not exist" : `is at revision ${revision}`;
-  return new Exit(EXIT.conflict, `Nothing was done: ${keyText(key)} ${words}`);
+  return new Exit(EXIT.conflict, `Condition failed: ${keyText(key)} ${words}`);
 }
 
 interface RemoveOptions extends RangeOptions {
@@ -164,7 +168,9 @@ async function remove(context: Context, names: string[], options: RemoveOptions)
   const ranged = options.prefix !== undefined || options.start !== undefined ||
     options.end !== undefined;
   if (ranged === names.length > 0) throw usage("Give either keys, or --prefix, --start, --end");
-  if (ifRevision !== undefined && names.length !== 1) throw usage("--if-revision takes one key");
+  if (ifRevision !== undefined && names.length !== 1) {
+    throw usage("--if-revision needs exactly one key");
+  }
   const kv = await context.kv();
   let deleted: number | undefined;
   if (ranged) deleted = await clearRange(context, kv, options);
@@ -230,7 +236,9 @@ async function txn(context: Context, [file]: string[]): Promise<void> {
   try {
     document = parseExactJson(text) as TxnDocument;
   } catch (cause) {
-    throw usage(`The transaction is no JSON: ${cause instanceof Error ? cause.message : cause}`);
+    throw usage(
+      `The transaction is not valid JSON: ${cause instanceof Error ? cause.message : cause}`,
+    );
   }
   const kv = await context.kv();
   const { succeeded, revision, results } = await kv.txn(document, {
@@ -242,7 +250,7 @@ async function txn(context: Context, [file]: string[]): Promise<void> {
     context.printJson({ succeeded, revision, results: documents });
   } else {
     const branch = succeeded ? "then" : "else";
-    context.print(`${branch} was done at revision ${revision}`);
+    context.print(`${branch} branch ran at revision ${revision}`);
     const rows = results.map((one) => ({ operation: one.op, result: txnText(one) }));
     if (rows.length > 0) { for (const line of tableLines(rows)) context.print(line); }
   }
@@ -271,17 +279,17 @@ function txnText(result: TxnOperationResult): string {
     case "deleteRange":
       return `removed ${result.deletedCount}`;
     case "skipped":
-      return "left as it was";
+      return "unchanged";
     case "number":
       return result.value;
     case "length":
       return `${result.length} bytes`;
     case "touch":
-      return result.touched ? "changed" : "left as it was";
+      return result.touched ? "changed" : "unchanged";
     case "lease":
       return `${result.lease}, for ${result.ttlMs} ms`;
     case "dropped":
-      return result.dropped ? `${result.deletedCount} keys` : "had ended before";
+      return result.dropped ? `${result.deletedCount} keys` : "already expired or revoked";
     case "failed":
       return result.error;
   }

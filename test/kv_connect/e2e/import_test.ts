@@ -34,7 +34,7 @@ Deno.test("import --deno-kv moves a file, and deno list shows it", async () => {
     assertMatch(listed.out, /^\["user",7\] {2}\{"name":"Ada","since":Date\(1970-.*n\}$/m);
     const notOne = await run(["import", "--deno-kv", "deno.json"], { env });
     assertEquals(notOne.code, 1);
-    assertMatch(notOne.err, /can't be read as a file of Deno KV/);
+    assertMatch(notOne.err, /Cannot read .* as a Deno KV database/);
   } finally {
     Deno.removeSync(file);
   }

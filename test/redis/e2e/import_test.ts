@@ -47,7 +47,7 @@ Deno.test("the keys of a running Redis come over with their bytes and times to l
   const some = ["import", "--redis", `127.0.0.1:${sourcePort}`, "--match", "a:*", "--if-absent"];
   const first = await run(some, { env });
   assertEquals([first.code, first.out], [0, ""], first.err);
-  assertStringIncludes(first.err, "1 keys were there already");
+  assertStringIncludes(first.err, "1 keys already existed");
   assertEquals([await to.get("a:0"), await to.get("text"), await to.dbsize()], [
     "mine",
     null,
@@ -58,7 +58,7 @@ Deno.test("the keys of a running Redis come over with their bytes and times to l
   assertEquals(all.code, 0, all.err);
   assertMatch(
     all.err,
-    /\n2 keys hold more than a value .* left out: (long, longer|longer, long)\n/,
+    /\n2 keys exceed the size limit .* skipped: (long, longer|longer, long)\n/,
   );
   assertEquals([await to.get("a:0"), await to.get("text"), await to.dbsize()], [
     "0",
@@ -79,7 +79,7 @@ Deno.test("the keys of a running Redis come over with their bytes and times to l
   const ttl = await to.ttl("text");
   assert(ttl > 900 && ttl <= 1000, `${ttl}`);
   const nowhere = await run(["import", "--redis", `127.0.0.1:${freePorts(1)[0]}`], { env });
-  assertStringIncludes(nowhere.err, "Cannot reach the Redis");
+  assertStringIncludes(nowhere.err, "Cannot reach Redis");
   from.disconnect();
   to.disconnect();
 });

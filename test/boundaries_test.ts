@@ -79,6 +79,15 @@ Deno.test("findViolations() reports imports against the arrows", () => {
   assertEquals(messages("src/node/hosting/x.ts", 'import { A } from "../report/journal.ts";'), [
     "node/hosting/ may not import node/report/",
   ]);
+  assertEquals(
+    messages("src/node/hosting/x.ts", 'import type { A } from "../routing/router.ts";'),
+    [
+      "node/hosting/ may not import node/routing/",
+    ],
+  );
+  assertEquals(messages("src/node/routing/x.ts", 'import type { A } from "../service.ts";'), [
+    "the parts of node/ may not import src/node/service.ts",
+  ]);
   assertEquals(messages("src/node/meters.ts", 'import { A } from "./routing/router.ts";'), [
     "node/'s ground floor may not import node/routing/",
   ]);

@@ -3,7 +3,7 @@
 
 import { constants, crc32, zstdCompressSync } from "node:zlib";
 import { assert } from "../base/assert.ts";
-import type { Change } from "./service.ts";
+import type { Change } from "./api_types.ts";
 import type { Command, CommandValue } from "../store/mod.ts";
 
 export interface CompressionOptions {

@@ -4,7 +4,7 @@ import type { PartitionId } from "../base/ids.ts";
 import type { ProposalOutcome, ProposalRefusal } from "../replica/proposals.ts";
 import type { Key } from "../store/types.ts";
 import type { ReadOutcome } from "../replica/reads.ts";
-import type { Failure } from "./service.ts";
+import type { Failure } from "./api_types.ts";
 
 /** Refusals after which the same request may be sent elsewhere: it had no effect here. */
 export const NOT_LEADER: Failure = {

@@ -14,7 +14,7 @@ import {
   writeStoredValue,
 } from "../store/mod.ts";
 import type { Held, ItemsQuery, RecordView } from "../store/types.ts";
-import type { ChangesAnswer, Failure, MomentLook, ReadAnswer, WriteAnswer } from "./service.ts";
+import type { ChangesAnswer, Failure, MomentLook, ReadAnswer, WriteAnswer } from "./api_types.ts";
 
 export const enum RequestKind {
   Write = 1,

@@ -3,7 +3,16 @@
 import { DurationHistogram } from "../base/histogram.ts";
 import type { PartitionId } from "../base/ids.ts";
 import type { PeerStatus } from "../transport/mod.ts";
-import type { MemoryState } from "./hosting/memory_guard.ts";
+
+/** The memory figures that a node reports. */
+export interface MemoryState {
+  /** Undefined: no limit. */
+  readonly maxBytes: number | undefined;
+  /** Part that is in use: of the limit or of the fullest partition's largest size, whichever is more. */
+  readonly fill: number;
+  /** Writes that store values are refused, in some partition at least. */
+  readonly isFull: boolean;
+}
 
 /** Operations of clients that are timed one by one. */
 export const OPERATIONS = ["put", "get", "delete", "ttl", "txn", "batch", "scan"] as const;

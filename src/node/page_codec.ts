@@ -18,7 +18,7 @@ import type { PartitionId } from "../base/ids.ts";
 import { keptRecord, type PageQuery, readStoredBytes, writeRecordValue } from "../store/mod.ts";
 import type { RecordView } from "../store/types.ts";
 import { openAnswer, packedWith, RequestKind } from "./forward.ts";
-import type { Failure, JointPage, PageAnswer, ReadAt } from "./service.ts";
+import type { Failure, JointPage, PageAnswer, ReadAt } from "./api_types.ts";
 
 const REVERSE = 1;
 const KEYS = 2;

@@ -29,7 +29,7 @@ import {
 } from "./routing/reads.ts";
 import type { Errands } from "./routing/errands.ts";
 import type { HeldReads } from "./routing/read_many.ts";
-import type { ChangesAnswer, Failure, WriteAnswer } from "./service.ts";
+import type { ChangesAnswer, Failure, WriteAnswer } from "./api_types.ts";
 import type { Overview } from "./report/overview.ts";
 import type { LeaderTransfers } from "./cluster/leader_transfers.ts";
 import type { MemoryNews } from "./cluster/memory_news.ts";

@@ -22,7 +22,7 @@ import {
 } from "../store/mod.ts";
 import type { ManyReadQuery, ManyReadRange, RecordView, SeenKeys } from "../store/types.ts";
 import { openAnswer, packedWith, RequestKind } from "./forward.ts";
-import type { Failure, ManyReadAnswer, ReadAt } from "./service.ts";
+import type { Failure, ManyReadAnswer, ReadAt } from "./api_types.ts";
 
 const REVERSE = 1;
 const HAS_END = 2;

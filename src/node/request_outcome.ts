@@ -2,7 +2,7 @@
 // and can only move to "unknown", so a later rejection cannot deny an earlier effect (RULES 14).
 
 import { failure } from "./failure.ts";
-import type { Failure } from "./service.ts";
+import type { Failure } from "./api_types.ts";
 
 export class RequestOutcome {
   #hasEffect = false;

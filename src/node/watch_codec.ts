@@ -13,8 +13,7 @@ import type { PartitionId } from "../base/ids.ts";
 import { readStoredValue, writeStoredValue } from "../store/mod.ts";
 import type { WatchEvent, WatchFilter } from "../store/types.ts";
 import { openAnswer, packedWith, RequestKind } from "./forward.ts";
-import type { EventsAnswer, Failure } from "./service.ts";
-import type { EventQuery } from "./hosting/watch_hub.ts";
+import type { EventQuery, EventsAnswer, Failure } from "./api_types.ts";
 
 const KINDS = ["put", "delete", "expire"] as const;
 const DOCUMENTS = ["all", "latest"] as const;

@@ -13,7 +13,7 @@ import {
 } from "../../partition/mod.ts";
 import { aboveLevel, failure, unknownMember, unknownPartition } from "../failure.ts";
 import { type Accepted, acceptedOr, type MetaProposals } from "../routing/meta_proposals.ts";
-import type { CopiesAccepted, Failure, MemberChange } from "../service.ts";
+import type { CopiesAccepted, Failure, MemberChange } from "../api_types.ts";
 import type { Topology } from "../topology.ts";
 import type { Membership } from "./membership.ts";
 import type { ClusterHealth } from "./cluster_health.ts";

@@ -7,7 +7,7 @@ import { hears } from "../../replica/followers.ts";
 import { failure, NOT_LEADER, unknownMember, unknownPartition, unreadable } from "../failure.ts";
 import { RequestOutcome } from "../request_outcome.ts";
 import { decodePlainAnswer, encodeTransferRequest, readable } from "../forward.ts";
-import type { Failure } from "../service.ts";
+import type { Failure } from "../api_types.ts";
 import type { NodeParts } from "../routing/node_parts.ts";
 
 /** Between two attempts to reach a partition's leader. */

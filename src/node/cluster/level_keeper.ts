@@ -8,7 +8,7 @@ import type { NodeId } from "../../base/ids.ts";
 import type { MetaResult } from "../../partition/mod.ts";
 import { type Accepted, acceptedOr, type MetaProposals } from "../routing/meta_proposals.ts";
 import { failure } from "../failure.ts";
-import type { Failure, LevelView } from "../service.ts";
+import type { Failure, LevelView } from "../api_types.ts";
 import type { NodeParts } from "../routing/node_parts.ts";
 
 /** Between two looks at the members. */

@@ -22,7 +22,7 @@ import {
 } from "./whereabouts.ts";
 import { failure } from "../failure.ts";
 import { type Accepted, acceptedOr } from "../routing/meta_proposals.ts";
-import type { Failure } from "../service.ts";
+import type { Failure } from "../api_types.ts";
 
 const MAP_FETCH_INTERVAL_MS = 1000;
 const JOIN_INTERVAL_MS = 300;

@@ -11,7 +11,7 @@ import {
   receivers,
 } from "../../partition/mod.ts";
 import type { MetaProposals } from "../routing/meta_proposals.ts";
-import type { PlanView } from "../service.ts";
+import type { PlanView } from "../api_types.ts";
 import type { ClusterHealth } from "./cluster_health.ts";
 import type { LeaderTransfers } from "./leader_transfers.ts";
 import type { NodeParts } from "../routing/node_parts.ts";

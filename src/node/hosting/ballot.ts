@@ -16,7 +16,7 @@ import { readsHistory, withoutHistory } from "../../store/spread/legacy_prepare.
 import { isBinding } from "../../store/spread/transactions.ts";
 import type { PrepareCommand } from "../../store/types.ts";
 import { busy, failure, proposalFailure } from "../failure.ts";
-import type { Failure, WriteAnswer } from "../service.ts";
+import type { Failure, WriteAnswer } from "../api_types.ts";
 import type { LockGate } from "./lock_gate.ts";
 import type { Standstill } from "./standstill.ts";
 

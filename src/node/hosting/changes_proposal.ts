@@ -5,7 +5,7 @@ import type { SharedResults } from "../../replica/machine.ts";
 import type { Changes, ProposalFailure } from "../../replica/proposals.ts";
 import type { Applied, Store } from "../../store/mod.ts";
 import { busy, failure, proposalFailure } from "../failure.ts";
-import type { ChangesAnswer, Failure, WriteAnswer } from "../service.ts";
+import type { ChangesAnswer, Failure, WriteAnswer } from "../api_types.ts";
 
 /** Neighbouring changes that ended together. */
 interface Ended {

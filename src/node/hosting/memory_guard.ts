@@ -15,7 +15,8 @@ import {
 import type { Clock, Log, Process } from "../../platform/ports.ts";
 import { decodeEnvelope, mayGrow } from "../../store/mod.ts";
 import { failure } from "../failure.ts";
-import type { Failure } from "../service.ts";
+import type { Failure } from "../api_types.ts";
+import type { MemoryState } from "../meters.ts";
 
 /** Between two measurements, unless much is written in between. */
 const LOOK_INTERVAL_TICKS = 5;
@@ -54,16 +55,6 @@ interface MemoryGuardParts {
   readonly makeRoom: () => void;
   /** Whether another node that would have to hold what the partition takes has no room for it. */
   readonly hasFullFollower: (partition: PartitionId) => boolean;
-}
-
-/** The memory figures that a node reports. */
-export interface MemoryState {
-  /** Undefined: no limit. */
-  readonly maxBytes: number | undefined;
-  /** Part that is in use: of the limit or of the fullest partition's largest size, whichever is more. */
-  readonly fill: number;
-  /** Writes that store values are refused, in some partition at least. */
-  readonly isFull: boolean;
 }
 
 export class MemoryGuard {

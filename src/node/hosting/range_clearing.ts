@@ -6,7 +6,7 @@ import type { Clock } from "../../platform/ports.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { Applied, Store } from "../../store/mod.ts";
 import { failure } from "../failure.ts";
-import type { Failure } from "../service.ts";
+import type { Failure } from "../api_types.ts";
 import type { PartitionTime } from "./partition_time.ts";
 import type { Proposer } from "./proposer.ts";
 

@@ -6,7 +6,7 @@ import type { Clock } from "../../platform/ports.ts";
 import { failure } from "../failure.ts";
 import type { Hosted } from "./group.ts";
 import type { Hosting } from "./hosting.ts";
-import type { Failure, HashesAnswer, RequestOptions } from "../service.ts";
+import type { Failure, HashesAnswer, RequestOptions } from "../api_types.ts";
 
 /** One replica, not before it has applied `applied`. */
 export interface HashQuery {

@@ -11,7 +11,13 @@ import type { MoveStarter } from "../cluster/move_starter.ts";
 import { type NodeConfig, PONTOON_VERSION } from "../config.ts";
 import type { Hosted } from "../hosting/group.ts";
 import { routingView } from "../routing/routing_view.ts";
-import type { ClusterView, MemberView, MoveView, PartitionView, ReplicaView } from "../service.ts";
+import type {
+  ClusterView,
+  MemberView,
+  MoveView,
+  PartitionView,
+  ReplicaView,
+} from "../api_types.ts";
 import type { Topology } from "../topology.ts";
 import type { NodeParts } from "../routing/node_parts.ts";
 

@@ -12,6 +12,7 @@ import type { DataPartition } from "../hosting/data_partition.ts";
 import type { Hosted } from "../hosting/group.ts";
 import type { Hosting } from "../hosting/hosting.ts";
 import type { MemoryGuard } from "../hosting/memory_guard.ts";
+import type { SnapshotSend } from "../hosting/snapshot_transfers.ts";
 import type { Router } from "../routing/router.ts";
 import type { Elections } from "./elections.ts";
 import type { Happening } from "./journal.ts";
@@ -63,14 +64,6 @@ export interface ReplicaReport {
   readonly leaderlessMs?: number;
   /** As `health` of PartitionView, if it is neither `ok` nor `no-leader`. */
   readonly trouble?: string;
-}
-
-/** A snapshot on its way from the node that reports. */
-export interface SnapshotSend {
-  readonly partition: PartitionId;
-  readonly to: NodeId;
-  readonly sentBytes: number;
-  readonly sizeBytes: number;
 }
 
 export interface NodeReport {

@@ -5,14 +5,9 @@ import { BytesReader, BytesWriter } from "../../base/codec.ts";
 import type { PartitionId } from "../../base/ids.ts";
 import { failure } from "../failure.ts";
 import { openAnswer, packedWith, RequestKind } from "../forward.ts";
-import type { Failure, RequestOptions } from "../service.ts";
+import type { ErrandAnswer, Failure, RequestOptions } from "../api_types.ts";
 import type { Operation } from "./operations.ts";
 import type { Router } from "./router.ts";
-
-export interface ErrandAnswer {
-  readonly ok: true;
-  readonly bytes: Uint8Array;
-}
 
 /** Does what a request asks for. Never rejects. */
 export type ErrandListener = (request: Uint8Array) => Promise<Uint8Array>;

@@ -18,12 +18,12 @@ import type {
   ReadAt,
   RequestOptions,
   StaleBounds,
-} from "../service.ts";
+  Staleness,
+} from "../api_types.ts";
 import type { LeaderTable } from "./leader_table.ts";
 import { PAGE } from "./reads.ts";
 import { forwardBudgetMs, type Router } from "./router.ts";
 import type { Topology } from "../topology.ts";
-import type { StaleReads } from "./stale_reads.ts";
 
 /** Finds the replica of a partition on this node. */
 type FindHosted = (partition: PartitionId) => HostedData | undefined;
@@ -34,11 +34,11 @@ export interface JointParts {
   readonly leaders: Pick<LeaderTable, "route">;
   readonly transport: Pick<Transport, "request" | "versionOf">;
   readonly router: Pick<Router, "read">;
-  readonly staleReads: Pick<StaleReads, "within">;
+  readonly staleReads: { within(hosted: HostedData, bounds: StaleBounds): Staleness | undefined };
   readonly topology: Pick<Topology, "map">;
 }
 
-/** As `NodeService.scanPages` says. */
+/** As `KvService.scanPages` says. */
 export async function scanPages(
   parts: JointParts,
   partitions: readonly PartitionId[],

@@ -5,7 +5,7 @@ import type { CallResult } from "../../transport/mod.ts";
 import { failure, unreadable } from "../failure.ts";
 import { decodePlainAnswer, encodeMetaRequest, readable } from "../forward.ts";
 import { RequestOutcome } from "../request_outcome.ts";
-import type { Failure } from "../service.ts";
+import type { Failure } from "../api_types.ts";
 import type { NodeParts } from "./node_parts.ts";
 
 /** Between two attempts, if the leader does not change. */

@@ -13,9 +13,9 @@ import type {
   MomentAnswer,
   MomentLook,
   MomentView,
-  NodeService,
   RequestOptions,
-} from "../service.ts";
+} from "../api_types.ts";
+import type { KvService } from "../kv_service.ts";
 import { MOMENT } from "./reads.ts";
 import type { Router } from "./router.ts";
 
@@ -24,7 +24,7 @@ export interface MomentParts {
   readonly random: Pick<Random, "float">;
   readonly nodeId: NodeId;
   readonly bootNonce: number;
-  readonly service: Pick<NodeService, "levelOf" | "releaseMoment">;
+  readonly service: Pick<KvService, "levelOf" | "releaseMoment">;
   readonly router: Pick<Router, "read">;
 }
 

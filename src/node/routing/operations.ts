@@ -6,7 +6,7 @@ import { failure, unreadable } from "../failure.ts";
 import { decodeChangesAnswer, decodeWriteAnswer, encodeRequest, RequestKind } from "../forward.ts";
 import type { DataPartition } from "../hosting/data_partition.ts";
 import type { RequestOutcome } from "../request_outcome.ts";
-import type { ChangesAnswer, Failure, WriteAnswer } from "../service.ts";
+import type { ChangesAnswer, Failure, WriteAnswer } from "../api_types.ts";
 import type { ReadKind } from "./reads.ts";
 
 /** How one kind of operation is run here, and how it travels. */

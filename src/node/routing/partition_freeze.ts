@@ -10,7 +10,7 @@ import { failure, NOT_LEADER } from "../failure.ts";
 import type { HostedData } from "../hosting/group.ts";
 import { PAGE } from "./reads.ts";
 import type { Router } from "./router.ts";
-import type { Failure, FrozenPartition, RequestOptions } from "../service.ts";
+import type { Failure, FrozenPartition, RequestOptions } from "../api_types.ts";
 import { isWhole } from "./watch_source.ts";
 
 interface FreezeParts {

@@ -7,7 +7,7 @@ import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import type { Transport } from "../../transport/mod.ts";
 import { failure } from "../failure.ts";
 import { readable } from "../forward.ts";
-import type { Failure, ManyReadAnswer } from "../service.ts";
+import type { Failure, ManyReadAnswer } from "../api_types.ts";
 import {
   assembled,
   decodePiece,

@@ -32,7 +32,7 @@ import type {
   PageAnswer,
   ReadAnswer,
   UnchangedAnswer,
-} from "../service.ts";
+} from "../api_types.ts";
 import {
   decodePiece,
   encodeManyReadRequest,

@@ -4,7 +4,7 @@ import type { PartitionId, ReplicaId } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { Freshness } from "./freshness.ts";
 import type { HostedData } from "../hosting/group.ts";
-import type { StaleBounds, Staleness } from "../service.ts";
+import type { StaleBounds, Staleness } from "../api_types.ts";
 import type { LeaderLooks } from "./leader_looks.ts";
 
 interface Tracked {

@@ -9,17 +9,12 @@ import type { Clock } from "../../platform/ports.ts";
 import { storedLength } from "../../store/mod.ts";
 import type { Key, RecordView } from "../../store/types.ts";
 import { aboveLevel } from "../failure.ts";
-import type {
-  Failure,
-  ManyReadAnswer,
-  NodeService,
-  RequestOptions,
-  SnapshotAnswer,
-} from "../service.ts";
+import type { Failure, ManyReadAnswer, RequestOptions, SnapshotAnswer } from "../api_types.ts";
+import type { KvService } from "../kv_service.ts";
 
 export interface LookParts {
   readonly clock: Pick<Clock, "monotonicMs">;
-  readonly service: Pick<NodeService, "partitionOf" | "levelOf" | "readMany" | "unchanged">;
+  readonly service: Pick<KvService, "partitionOf" | "levelOf" | "readMany" | "unchanged">;
 }
 
 /** Times that a read begins anew because keys have changed. */

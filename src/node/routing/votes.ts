@@ -6,7 +6,7 @@ import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import { isVeto } from "../../store/spread/veto.ts";
 import type { CommandResult, TxnOperationResult, TxnUsage, Veto } from "../../store/types.ts";
 import { failure } from "../failure.ts";
-import type { Failure, SpreadAnswer, WriteAnswer } from "../service.ts";
+import type { Failure, SpreadAnswer, WriteAnswer } from "../api_types.ts";
 import { NO_USAGE, type Part } from "./txn_parts.ts";
 
 /** A partition's response to its part. */

@@ -9,9 +9,9 @@ import type { WatchPosition } from "../../store/mod.ts";
 import { failure } from "../failure.ts";
 import { readable } from "../forward.ts";
 import type { HostedData } from "../hosting/group.ts";
-import type { EventsAnswer, Failure, PendingEvents } from "../service.ts";
+import type { EventQuery, EventsAnswer, Failure, PendingEvents } from "../api_types.ts";
 import { decodeEventsAnswer, encodeEventsRequest } from "../watch_codec.ts";
-import { type EventBatch, type EventQuery, isBehind, type Waiter } from "../hosting/watch_hub.ts";
+import { type EventBatch, isBehind, type Waiter } from "../hosting/watch_hub.ts";
 import type { NodeParts } from "./node_parts.ts";
 
 type WatchSourceParts = Pick<NodeParts, "clock" | "hosting" | "leaders" | "topology" | "transport">;

@@ -5,19 +5,13 @@ import type { PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { encodeChanges } from "../../store/mod.ts";
-import type {
-  Change,
-  ChangesAnswer,
-  Failure,
-  NodeService,
-  RequestOptions,
-  WriteAnswer,
-} from "../service.ts";
+import type { Change, ChangesAnswer, Failure, RequestOptions, WriteAnswer } from "../api_types.ts";
+import type { KvService } from "../kv_service.ts";
 import type { Router } from "./router.ts";
 
 export interface WriteEachParts {
   readonly clock: Clock;
-  readonly service: Pick<NodeService, "partitionOf" | "levelOf" | "write">;
+  readonly service: Pick<KvService, "partitionOf" | "levelOf" | "write">;
   readonly router: Pick<Router, "writeMany">;
   /** A change's command as it goes into the log. */
   pack(command: Change["command"]): Change["command"];

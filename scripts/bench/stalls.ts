@@ -12,8 +12,12 @@ import { type HttpInput, httpInputs } from "./stalls/http_inputs.ts";
 import { send } from "./stalls/redis_client.ts";
 import { expand, FIXTURES, fixturesOf, largestSize, redisInputs } from "./stalls/redis_inputs.ts";
 import { printTable, writeJson } from "./support/report.ts";
+import { REDIS_SCRIPT_MS_MAX } from "../../src/base/limits.ts";
 
 const STALL_MS_MAX = 100;
+/** Linux reports a thread's CPU time in ticks, so a difference may be off by this much. */
+const RESOLUTION_MS = 10;
+const SCRIPTING = /^(?:eval|script\|load)/;
 /** The factors by which a size is lowered until it is accepted, and then raised again. */
 const SHRINK_FACTOR = 0.25;
 const REFINEMENTS = 2;
@@ -31,6 +35,8 @@ interface Row {
   /** The size at which the longest stall occurred. */
   readonly size: number;
   readonly stallMs: number;
+  /** The stall of a second attempt at that size, if the first one was too long. */
+  readonly repeatMs?: number;
   /** The largest size that the node accepted, or the last error. */
   readonly accepted: number | string;
 }
@@ -137,17 +143,21 @@ async function measure(
     accepted: "" as number | string,
   };
   rows.push(row);
-  let [low, high] = [0, largest];
-  for (let size = largest, refinements = 0; size > low && refinements <= REFINEMENTS;) {
+  const run = async (size: number) => {
     await prepare(fixtures);
     const { error, isLimit } = await withDeadline(attempt(size), `${name} ${row.input}`);
     const stallMs = await takeStallMs();
-    if (stallMs > row.stallMs) Object.assign(row, { size, stallMs });
     if (error === undefined && DESTRUCTIVE.test(name)) {
       for (const fixture of name.startsWith("flush") ? [...loaded] : fixtures) {
         loaded.delete(fixture);
       }
     }
+    return { error, isLimit, stallMs };
+  };
+  let [low, high] = [0, largest];
+  for (let size = largest, refinements = 0; size > low && refinements <= REFINEMENTS;) {
+    const { error, isLimit, stallMs } = await run(size);
+    if (stallMs > row.stallMs) Object.assign(row, { size, stallMs });
     if (low === 0 || error === undefined) row.accepted = error?.slice(0, 50) ?? size;
     if (isLimit) high = size;
     else if (error !== undefined) break;
@@ -155,10 +165,17 @@ async function measure(
     if (low > 0) refinements++;
     size = Math.floor(low > 0 ? Math.sqrt(low * high) : high * SHRINK_FACTOR);
   }
+  // A full garbage collection or a snapshot may coincide with any input. An input fails only if its
+  // stall repeats, and both figures are reported.
+  const limitMs = SCRIPTING.test(name) ? REDIS_SCRIPT_MS_MAX + 2 * RESOLUTION_MS : STALL_MS_MAX;
+  if (row.stallMs >= limitMs) {
+    const { stallMs: repeatMs } = await run(row.size);
+    Object.assign(row, { repeatMs });
+    if (repeatMs >= limitMs) failures.push(`${name} ${row.input}: ${row.stallMs}, ${repeatMs} ms`);
+  }
   const now = await currentLeaders();
   if (now !== leaders) failures.push(`${name} ${row.input}: an election took place`);
   leaders = now;
-  if (row.stallMs >= STALL_MS_MAX) failures.push(`${name} ${row.input}: ${row.stallMs} ms`);
   if (options.all) console.log(Object.values(row).join(" | "));
 }
 

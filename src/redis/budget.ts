@@ -27,17 +27,17 @@ export const Cost = {
   /** Passing over one member that is already in memory, or one element of a reply. */
   element: 25,
   /** Building, measuring and collecting one nested list or pair of a reply. */
-  nestedReply: 100,
+  nestedReply: 120,
   /** Reading one member of a long structure. */
   readMember: 100,
   /** Adding one member to a hash table, or looking it up there. */
-  hashedMember: 180,
+  hashedMember: 250,
   /** Searching a long structure for one member. */
   search: 700,
   /** One insertion into a long structure, or one removal from it. */
-  edit: 700,
+  edit: 1000,
   /** Encoding one member of a document and converting it to an item of a long structure. */
-  storedMember: 900,
+  storedMember: 1300,
   /** Reading or writing one key. */
   key: 1000,
 } as const;
@@ -65,6 +65,10 @@ export class OverBudget extends Error {
     super(reply.text);
   }
 }
+
+/** These are thrown again and again once a transaction is over budget, so they are built once. */
+const OUT_OF_WORK = new OverBudget(TOO_MUCH_WORK);
+const OUT_OF_BYTES = new OverBudget(REPLY_TOO_LARGE);
 
 let isOpen = false;
 let spentUnits = 0;
@@ -100,18 +104,18 @@ export function spentFraction(): number {
 
 /** Charges work that is about to be done. Throws {@linkcode OverBudget}. */
 export function spend(units: number): void {
-  if (isOpen && (spentUnits += units) > REDIS_WORK_UNITS_MAX) throw new OverBudget(TOO_MUCH_WORK);
+  if (isOpen && (spentUnits += units) > REDIS_WORK_UNITS_MAX) throw OUT_OF_WORK;
 }
 
 /** Charges stored bytes that are about to be copied to the heap. Throws {@linkcode OverBudget}. */
 export function spendBytes(count: number, unitsPerByte: number = Cost.copiedByte): void {
   if (!isOpen) return;
-  if ((copiedBytes += count) > REDIS_REPLY_SIZE_BYTES_MAX) throw new OverBudget(REPLY_TOO_LARGE);
+  if ((copiedBytes += count) > REDIS_REPLY_SIZE_BYTES_MAX) throw OUT_OF_BYTES;
   spend(count * unitsPerByte);
 }
 
-function spendOnLists(count: number): void {
-  spend(count * Cost.nestedReply);
+function spendOnElements(listCount: number, scalarCount: number): void {
+  spend(listCount * Cost.nestedReply + scalarCount * Cost.element);
 }
 
 /**
@@ -120,8 +124,8 @@ function spendOnLists(count: number): void {
  * be sent.
  */
 export function checkReplySize(reply: Reply): number {
-  const sizeBytes = measureReply(reply, 2, REDIS_REPLY_SIZE_BYTES_MAX, spendOnLists);
-  if (sizeBytes > REDIS_REPLY_SIZE_BYTES_MAX) throw new OverBudget(REPLY_TOO_LARGE);
+  const sizeBytes = measureReply(reply, 2, REDIS_REPLY_SIZE_BYTES_MAX, spendOnElements);
+  if (sizeBytes > REDIS_REPLY_SIZE_BYTES_MAX) throw OUT_OF_BYTES;
   return sizeBytes;
 }
 
@@ -143,7 +147,7 @@ export class CommittedReplies {
   add(reply: Reply): void {
     this.replies.push(replyWithinBudget(() => {
       const sizeBytesMax = this.#roomBytes + SHORT_REPLY_SIZE_BYTES;
-      const sizeBytes = measureReply(reply, 2, sizeBytesMax, spendOnLists);
+      const sizeBytes = measureReply(reply, 2, sizeBytesMax, spendOnElements);
       // After a reply that does not fit only short ones do, so that little is measured in vain.
       this.#roomBytes = Math.max(0, Math.min(this.#roomBytes, sizeBytesMax - sizeBytes));
       return sizeBytes > sizeBytesMax ? REPLY_TOO_LARGE : reply;

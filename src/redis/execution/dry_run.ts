@@ -287,7 +287,7 @@ export class DryRun implements Structures {
   /** Undefined if they are too much for one transaction; then nothing was done. */
   #apply(operations: readonly TxnOperation[]): readonly TxnOperationResult[] | undefined {
     if (operations.length === 0) return [];
-    spend(operations.length * Cost.key);
+    spend(operations.length * 2 * Cost.key);
     const moved = operations.filter((one) => one.kind === "move")
       .map((move) => [move.key, this.#beginMove(move)] as const);
     const { result } = runExtendedTxn(

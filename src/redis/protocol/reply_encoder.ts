@@ -117,6 +117,8 @@ class CountingSink implements Sink {
   length = 0;
   /** The number of aggregates. */
   listCount = 0;
+  /** The number of strings and integers. */
+  scalarCount = 0;
 
   text(text: string): void {
     this.length += text.length;
@@ -124,6 +126,7 @@ class CountingSink implements Sink {
 
   integer(sign: string, value: number): void {
     if (sign !== "$" && sign !== ":") this.listCount++;
+    else this.scalarCount++;
     const isShort = value >= 0 && value < 100 && Number.isInteger(value);
     this.length += 3 + (isShort ? (value < 10 ? 1 : 2) : String(value).length);
   }
@@ -165,13 +168,13 @@ const knownSizes = new WeakMap<object, number>();
 
 /**
  * Returns the encoded size of a reply in bytes. Stops counting once it exceeds `sizeBytesMax`.
- * `onLists` is told of nested aggregates as they are counted, and may throw.
+ * `onElements` is told of the elements of an aggregate as they are counted, and may throw.
  */
 export function measureReply(
   reply: Reply,
   resp: RespVersion,
   sizeBytesMax = Infinity,
-  onLists?: (count: number) => void,
+  onElements?: (listCount: number, scalarCount: number) => void,
 ): number {
   const sink = new CountingSink();
   const frame = open(reply, resp, sink);
@@ -180,9 +183,9 @@ export function measureReply(
   if (known !== undefined) return known;
   const stack = [frame];
   while (stack.length > 0 && sink.length <= sizeBytesMax) {
-    sink.listCount = 0;
+    sink.listCount = sink.scalarCount = 0;
     resume(stack, resp, sink, Math.min(sizeBytesMax, sink.length + PIECE_SIZE_BYTES));
-    if (sink.listCount > 0) onLists?.(sink.listCount);
+    onElements?.(sink.listCount, sink.scalarCount);
   }
   if (resp === 2 && stack.length === 0 && sink.length > PIECE_SIZE_BYTES) {
     knownSizes.set(reply as object, sink.length);

@@ -29,7 +29,7 @@ type Combine = (sets: readonly Members[]) => Set<string>;
 
 /** Charges a lookup in a short set. A long set charges its own. */
 function contains(set: Members, member: string): boolean {
-  if (set instanceof Set) spend(Cost.element);
+  if (set instanceof Set) spend(3 * Cost.element);
   return set.has(member);
 }
 

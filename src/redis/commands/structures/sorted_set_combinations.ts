@@ -58,8 +58,8 @@ const difference: Combine = ([first, ...others]) =>
     return !others.some((one) => one.has(member));
   }));
 
-/** A member is hashed when its set is read, and again when the sets are combined. */
-const HASHES_PER_MEMBER = 2;
+/** A member is hashed when its set is read, when the sets are combined, and in the result. */
+const HASHES_PER_MEMBER = 3;
 
 function scoresOf(structures: Structures, key: Key, weight: number): Scores {
   if (structures.heldBy(key) === "set") {

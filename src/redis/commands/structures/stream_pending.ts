@@ -198,7 +198,8 @@ function autoClaim({ words }: Call): Edit {
     else if (option === "COUNT" && i + 1 < options.length) {
       countMax = integerFrom(options[++i], 1, "COUNT must be > 0");
       if (countMax > CLAIMED_MAX) throw new CommandError("ERR COUNT must be > 0");
-      countMax = Math.min(countMax, REDIS_DELIVERIES_MAX);
+      // A claim is twice the work of a first delivery.
+      countMax = Math.min(countMax, REDIS_DELIVERIES_MAX / 2);
     } else throw syntaxError();
   }
   return {

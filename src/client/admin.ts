@@ -1,24 +1,29 @@
-// The administration of a cluster: its members, and which of them hold and lead which partition. What is
-// accepted here is carried out later; the cluster's view shows how far it is. Types only.
+// Types of the cluster administration API: membership, replica placement and leadership. The
+// cluster executes an accepted change asynchronously, and `ClusterView` shows its progress.
 
 import type { CallOptions } from "./types.ts";
 
-/** `GET /cluster`: the cluster as one node sees it. Members that this client does not know are kept. */
+/** Response of `GET /cluster`: the cluster as one node sees it. Unknown fields are preserved. */
 export interface ClusterView {
   readonly clusterId: string;
   readonly nodeId: string;
   readonly name: string;
   readonly version: string;
   readonly epoch: number;
-  /** Which entries and commands the nodes may write; absent in answers of the first release. */
+  /**
+   * Feature level, which determines the log entries that nodes may write. The first release omits
+   * it.
+   */
   readonly featureLevel?: {
     readonly level: number;
     readonly newest: number;
-    /** Members that know less; without a level they can't be asked. */
+    /**
+     * Members that support only a lower level. `level` is absent if the member cannot be queried.
+     */
     readonly heldBackBy: readonly { readonly name: string; readonly level?: number }[];
     readonly raisesInMs?: number;
   };
-  /** Wanted copies of each partition; absent in answers of earlier versions. */
+  /** Replication factor of each data partition. Older versions omit it. */
   readonly copies?: number;
   readonly members: readonly {
     readonly nodeId: string;
@@ -31,7 +36,7 @@ export interface ClusterView {
     readonly weight?: number;
     readonly load?: { readonly requestsPerSecond?: number };
   }[];
-  /** Those that the node holds a replica of; the meta group is partition 0. */
+  /** Partitions that have a replica on this node. The meta group is partition 0. */
   readonly partitions: readonly {
     readonly partition: number;
     readonly term: number;
@@ -55,38 +60,45 @@ export interface ClusterView {
 }
 
 /**
- * Changes of the cluster. Every method resolves when the change is accepted, which is when it survives any
- * failure, and throws PontoonError: `conflict` if it can't be done now, `unknown-member` if there is none.
- * None is sent twice: with `outcome` unknown, look at the cluster before trying again.
+ * Cluster administration. A method resolves once the change is accepted, which means that it is
+ * durable. Failures are `PontoonError`s: `conflict` if the change is not possible now, and
+ * `unknown-member` if the named node is not a member.
+ *
+ * A change that may have been applied is never retried. If `outcome` is `unknown`, check `view()`
+ * before trying again.
  */
 export interface Admin {
-  /** The cluster as the nearest node sees it. */
+  /** Returns the cluster as the nearest node sees it. */
   view(options?: CallOptions): Promise<ClusterView>;
-  /** Takes in a running node that belongs to no cluster. @param peer its peer address, host:port */
+  /** Adds a running node that belongs to no cluster. `peer` is its peer address, as `host:port`. */
   add(peer: string, options?: CallOptions): Promise<void>;
-  /** Lets a member go: its replicas go elsewhere first. @param node its name or nodeId */
+  /** Moves all replicas off a member and then removes it. `node` is its name or node ID. */
   remove(node: string, options?: CallOptions): Promise<void>;
-  /** Takes all replicas off a member, which stays one. @param node its name or nodeId */
+  /** Moves all replicas off a member, which stays in the cluster. `node` is its name or node ID. */
   drain(node: string, options?: CallOptions): Promise<void>;
-  /** Takes a drain or a removal back. @param node its name or nodeId */
+  /** Cancels a drain or a pending removal. `node` is the member's name or node ID. */
   activate(node: string, options?: CallOptions): Promise<void>;
-  /** After an upgrade: has the cluster use what only the new program reads. No node can go back then. */
+  /** Raises the feature level after an upgrade. Nodes cannot be downgraded afterwards. */
   raiseLevel(options?: CallOptions): Promise<void>;
   /**
-   * Sets how many copies each partition has; the cluster makes or removes them while it goes on. Fewer than three need
-   * `force`. Returns how many of them no member can hold yet, and how many lost nodes such a partition survives.
+   * Sets the replication factor of each data partition. The cluster adds or removes replicas
+   * online. A factor below three requires `force`.
+   *
+   * Returns `missing`, the number of replicas that no member can host yet, and `survives`, the
+   * number of node failures that a partition tolerates.
    */
   setCopies(
     copies: number,
     options?: CallOptions & { readonly force?: boolean },
   ): Promise<{ readonly missing: number; readonly survives: number }>;
-  /** Moves a replica of a partition. @param from name or nodeId @param to name or nodeId */
+  /** Moves a replica of a partition. `from` and `to` are names or node IDs. */
   move(partition: number, from: string, to: string, options?: CallOptions): Promise<void>;
-  /** Hands the leadership of a partition over. @param to name or nodeId of the node that shall lead */
+  /** Transfers the leadership of a partition. `to` is the new leader's name or node ID. */
   transfer(partition: number, to: string, options?: CallOptions): Promise<void>;
   /**
-   * Frees keys that transactions keep locked because a partition is lost for good. It may leave half of a transaction, but
-   * not of one that was acknowledged. Returns how many were given up.
+   * Releases the locks of transactions that are stuck because `partition` is permanently lost, and
+   * returns the number of abandoned transactions. This can leave a transaction partly applied, but
+   * never one that was acknowledged.
    */
   abandon(partition: number, options?: CallOptions): Promise<number>;
 }

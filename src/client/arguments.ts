@@ -1,10 +1,10 @@
-// Arguments that would be ignored, though they were meant: refused by the name that they have here. Other unknown options
-// are no concern of the SDK's; programs may pass their own along.
+// Argument validation. Rejects well-known option names of other stores, which would otherwise be
+// silently ignored. Other unknown options are allowed, so that callers can pass their own along.
 
 import type { Key } from "./forms/key.ts";
 import type { ListSelector } from "./types.ts";
 
-/** What options of other stores, and of the HTTP API, are called here. */
+/** Maps option names of other stores and of the HTTP API to the SDK's names. */
 const MEANT: Readonly<Record<string, string>> = {
   ttl: "ttlMs, in milliseconds",
   ttlSeconds: "ttlMs, in milliseconds",
@@ -18,7 +18,7 @@ const MEANT: Readonly<Record<string, string>> = {
   ifVersion: "ifRevision",
 };
 
-/** Throws TypeError. */
+/** Throws `TypeError` if `options` has a name from `MEANT`. */
 export function refuseMisnamed(options: object): void {
   for (const name in options) {
     if (Object.hasOwn(MEANT, name)) {
@@ -27,14 +27,17 @@ export function refuseMisnamed(options: object): void {
   }
 }
 
-/** Throws RangeError if one of them is less than 1, or no number. */
+/** Throws `RangeError` if a value is less than 1 or is not a number. */
 export function refuseBelowOne(numbers: Readonly<Record<string, number>>): void {
   for (const [name, value] of Object.entries(numbers)) {
     if (!(value >= 1)) throw new RangeError(`${name} takes a number from 1: got ${value}`);
   }
 }
 
-/** A text or bytes stand for the keys that begin so. Throws TypeError for what names no keys though it should. */
+/**
+ * Normalizes a selector: a string or byte array is a prefix. Throws `TypeError` for a non-empty
+ * object without `prefix`, `start` or `end`, which would otherwise select every key.
+ */
 export function selectorOf(selector: ListSelector | Key): ListSelector {
   if (typeof selector === "string" || selector instanceof Uint8Array) return { prefix: selector };
   const names = Object.keys(selector);

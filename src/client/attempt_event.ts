@@ -1,11 +1,11 @@
-// What a hook is told of one attempt of a call.
+// Builds the event that the `onAttempt` hook receives.
 
 import type { Call } from "./calls/call.ts";
 import type { PooledNode } from "./calls/node_pool.ts";
 import type { AttemptEvent } from "./types.ts";
 import { type Answer, verdictOf } from "./calls/verdict.ts";
 
-/** Of the call's attempt with this number: `result` is its answer, or what it failed with. */
+/** Describes attempt `number` of a call. `result` is the attempt's response or its error. */
 export function attemptEvent(
   call: Call,
   { url }: PooledNode,

@@ -1,14 +1,14 @@
-// In which order the operations of a batch run. Its requests are under way side by side, so operations on
-// one key have to wait for each other wherever their order can be seen. Pure.
+// Schedules the operations of a batch into rounds. The calls of a round run concurrently, so
+// operations on one key go into different rounds wherever their order is observable.
 
 import type { BatchOperation } from "./types.ts";
 
-/** A write that takes effect whatever was there before. */
+/** Returns whether the operation is an unconditional put or delete. */
 function isPlainWrite(operation: BatchOperation | undefined): boolean {
   return operation !== undefined && operation.op !== "get" && operation.ifRevision === undefined;
 }
 
-/** For each operation the round that it runs in, from 0. @param keys of the operations */
+/** Returns the zero-based round of each operation. `keys[i]` is the key of `operations[i]`. */
 export function roundsOf(
   operations: readonly BatchOperation[],
   keys: readonly string[],
@@ -28,7 +28,8 @@ export function roundsOf(
     latest.set(key, i);
     if (before === undefined) return;
     const [a, b] = [operations[before], operations[i]];
-    // Of plain writes in a row only the last one's effect stays: the others may overtake each other.
+    // In a run of unconditional writes only the last one determines the final state, so the others
+    // may be reordered.
     const free = a.op === "get"
       ? b.op === "get"
       : isPlainWrite(a) && isPlainWrite(b) && isPlainWrite(next.get(i));

@@ -1,4 +1,5 @@
-// What has changed up to now: GET /watch?until=now, an answer that ends. Whole answers only.
+// Polls for changes with `GET /watch?until=now`, a finite event stream. A truncated response is
+// discarded entirely (invariant: apply-complete-polls).
 
 import type { Caller } from "./calls/caller.ts";
 import { PontoonError } from "./error.ts";
@@ -8,15 +9,20 @@ import { EventParser, type ServerEvent } from "./watches/sse.ts";
 import type { CallOptions, Change, Changes, ChangesOptions, WatchSelector } from "./types.ts";
 import { eventOf, watchParameter } from "./watches/watch.ts";
 
-/** A poll's answer as it came. */
+/** Undecoded result of one poll. */
 export interface Poll {
   readonly events: readonly ServerEvent[];
   readonly cursor: string;
-  /** By partition: the log index up to which the events go. One that has no leader is missing. */
+  /**
+   * Log index up to which the events are complete, by partition. Leaderless partitions are omitted.
+   */
   readonly applied: Readonly<Record<string, number>>;
 }
 
-/** Throws PontoonError: `history-gone` if what came after the cursor can't be told any more. */
+/**
+ * Fetches the changes after a cursor. Throws `PontoonError` `history-gone` if they are no longer
+ * retained.
+ */
 export async function poll(
   caller: Caller,
   selector: WatchSelector,
@@ -45,7 +51,7 @@ export async function poll(
   return { events, cursor: end.id, applied };
 }
 
-/** Of an answer without its end nothing counts. */
+/** Builds the error for a response that lacks its `end` event. */
 function cutShort(last: ServerEvent | undefined): PontoonError {
   const problem = last?.event === "error" ? JSON.parse(last.data) as Record<string, unknown> : {};
   const { code = "connection", detail = "the answer was cut short" } = problem;
@@ -56,7 +62,7 @@ function cutShort(last: ServerEvent | undefined): PontoonError {
   });
 }
 
-/** The changes as callers get them. */
+/** Implements {@linkcode Kv.changes}. */
 export async function changes<T>(
   caller: Caller,
   selector: WatchSelector,

@@ -1,4 +1,5 @@
-// Clearing a range of any size. It goes in steps on the cluster; the call waits for the end under one idempotency key.
+// Range deletion. The cluster deletes the keys incrementally, and the call waits for completion,
+// using one idempotency key for all attempts.
 
 import type { Caller } from "./calls/caller.ts";
 import { TIMEOUT_MS_MAX } from "./calls/failures.ts";
@@ -9,7 +10,7 @@ import { randomId } from "./calls/session.ts";
 import type { CallOptions, ListSelector } from "./types.ts";
 
 export interface ClearResult {
-  /** How many keys were removed; undefined if that was not remembered until the answer came through. */
+  /** Number of deleted keys. Undefined if the cluster no longer had the count when it responded. */
   readonly deletedCount: number | undefined;
 }
 
@@ -19,7 +20,7 @@ interface ClearDocument {
   readonly applied?: Readonly<Record<string, number>>;
 }
 
-/** See {@linkcode Kv.clear}. */
+/** Implements {@linkcode Kv.clear}. */
 export async function clearRange(
   caller: Caller,
   selector: ListSelector | Key,

@@ -1,42 +1,45 @@
-// The one error that the SDK throws for what goes wrong in operation. A misuse of the API is a TypeError
-// or RangeError instead, and a failed condition is no error at all: it is data.
+// `PontoonError`, which the SDK throws for operational failures. API misuse throws `TypeError` or
+// `RangeError` instead, and a failed precondition is returned as a result.
 
 /**
- * Whether a call had an effect.
+ * Whether a failed call took effect.
  *
- * - `none`: it had none, and never will have.
- * - `unknown`: it may have had one, or may yet. Reads are always `none`.
+ * - `none`: it did not, and never will.
+ * - `unknown`: it may have, or still may. Reads always report `none`.
  */
 export type Outcome = "none" | "unknown";
 
-/** Codes that the SDK itself gives, beside those of the cluster's problem documents. */
+/** Error codes that the SDK generates, in addition to those that the cluster returns. */
 export type ClientErrorCode =
-  /** The time of the call ran out. */
+  /** The call timed out. */
   | "deadline"
   /** The caller's signal aborted the call. */
   | "aborted"
   /** The client was closed. */
   | "closed"
-  /** No answer came, or one that broke off. */
+  /** No complete response arrived. */
   | "connection"
-  /** An answer came that is none of this API's. */
+  /** The response did not come from Pontoon's API. */
   | "unexpected-answer"
-  /** As many watches are open as the client may have. */
+  /** The client already has `maxWatches` open watches. */
   | "too-many-watches";
 
-/** What a {@linkcode PontoonError} says beside its message. */
+/** Fields of a {@linkcode PontoonError} other than its message. */
 export interface PontoonErrorInit {
   readonly code: string;
   readonly outcome: Outcome;
   readonly retryable: boolean;
-  /** HTTP status of the answer that decided, 0 if none did. */
+  /** HTTP status of the response that ended the call, or 0 if there was none. */
   readonly status?: number;
-  /** Members of the problem document, if there was one. */
+  /** Problem details from the response, if any. */
   readonly problem?: Readonly<Record<string, unknown>>;
   readonly cause?: unknown;
 }
 
-/** A call that did not end as asked. `code` names why, `outcome` what became of it. */
+/**
+ * A failed call. `code` identifies the cause, and `outcome` indicates whether it may have taken
+ * effect.
+ */
 export class PontoonError extends Error {
   override readonly name = "PontoonError";
   readonly code: string;

@@ -1,4 +1,4 @@
-// The administration of a cluster over its HTTP API. Sends nothing twice.
+// Implements `Admin` over the HTTP API. A change that may have been applied is never retried.
 
 import type { Admin, ClusterView } from "./admin.ts";
 import type { Caller } from "./calls/caller.ts";
@@ -6,7 +6,6 @@ import { PontoonError } from "./error.ts";
 import type { CallOptions } from "./types.ts";
 import { type Answer, type Verdict, verdictOf } from "./calls/verdict.ts";
 
-/** The administration by way of HTTP. */
 export class HttpAdmin implements Admin {
   readonly #caller: Caller;
 
@@ -86,7 +85,10 @@ export class HttpAdmin implements Admin {
   }
 }
 
-/** A node that has only just started answers before it knows a map: others know more. */
+/**
+ * Classifies a response to `GET /cluster`. A node that has just started has no map, so retry
+ * elsewhere.
+ */
 function verdictOfView(answer: Answer): Verdict {
   const verdict = verdictOf(answer, false);
   if (verdict.kind !== "decided") return verdict;

@@ -1,23 +1,26 @@
-// What an increment asks and answers: numbers as bigint, exact; on the wire as decimal text.
+// Options and results of increments. Integers are `bigint` in the API and decimal strings on the
+// wire, so that no precision is lost.
 
 import { ttlSeconds } from "./forms/records.ts";
 import type { Conflict, DeleteOptions, Revision } from "./types.ts";
 import type { Answer } from "./calls/verdict.ts";
 
-/** How a counter is changed. Numbers are whole, of 64 bits with a sign. */
+/** Options for an increment. All numbers are signed 64-bit integers. */
 export interface IncrementOptions extends DeleteOptions {
-  /** What a missing key counts as before the amount is added; 0. */
+  /** Starting value for a missing key. The default is 0. */
   readonly initial?: number | bigint;
-  /** Least and greatest new value. */
+  /** Inclusive bounds of the new value. */
   readonly min?: number | bigint;
   readonly max?: number | bigint;
-  /** Beyond these bounds the call fails with `out-of-range` (the default), stops there, or goes on from the other. */
+  /**
+   * Overflow behavior: fail with `out-of-range` (the default), clamp to the bound, or wrap around.
+   */
   readonly beyond?: "fail" | "clamp" | "wrap";
-  /** How long the key lives from now on, or null for ever. Without it that stays as it is. */
+  /** New TTL, or null to remove the TTL. If omitted, the TTL is unchanged. */
   readonly ttlMs?: number | null;
 }
 
-/** The number was changed. */
+/** Result of a successful increment. */
 export interface IncrementResult {
   readonly ok: true;
   /** The new value. */
@@ -25,13 +28,13 @@ export interface IncrementResult {
   readonly revision: Revision;
 }
 
-/** A whole number as text. Throws RangeError. */
+/** Formats an integer in decimal. Throws `RangeError`. */
 function wholeText(number: number | bigint, name: string): string {
   if (typeof number === "bigint" || Number.isSafeInteger(number)) return String(number);
   throw new RangeError(`${name} takes a whole number, beyond 2^53 as bigint: got ${number}`);
 }
 
-/** What an increment adds, and within which bounds, as documents have it. Throws RangeError. */
+/** Encodes the amount and options of an increment as JSON fields. Throws `RangeError`. */
 export function incrementMembers(
   by: number | bigint,
   options: IncrementOptions,
@@ -45,7 +48,7 @@ export function incrementMembers(
   return members;
 }
 
-/** The result of an answer: 200 or 412. */
+/** Decodes the response to an increment, which has status 200 or 412. */
 export function incrementResultOf({ status, document }: Answer): IncrementResult | Conflict {
   const { value, revision = 0 } = document as { value: string; revision?: number };
   return status === 412 ? { ok: false, revision } : { ok: true, value: BigInt(value), revision };

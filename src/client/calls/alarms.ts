@@ -1,13 +1,15 @@
-// Deadlines of everything under way, on one timer that runs only while something waits: a timer a request
-// costs more than the rest of the client's bookkeeping.
+// Multiplexes all of a client's deadlines onto one timer, which runs only while a deadline is
+// pending. A timer per request would cost more than the rest of the client's bookkeeping.
 
 import { onAbort } from "./on_abort.ts";
 import { Row, Standing } from "./row.ts";
 
-/** The timer looks around at least so often, so that it does not outlive by much what it was set for. */
+/**
+ * Maximum timer delay. It bounds how long the timer keeps the process alive after a cancellation.
+ */
 const STEP_MS_MAX = 100;
 
-/** One deadline; `atMs` on the clock of performance.now(). */
+/** A pending deadline. `atMs` is on the `performance.now()` clock. */
 export class Alarm extends Standing {
   readonly atMs: number;
   readonly ring: () => void;
@@ -19,7 +21,7 @@ export class Alarm extends Standing {
   }
 }
 
-/** Rings each alarm once, at its time, unless it is cancelled before. */
+/** Set of deadlines. Each callback runs once, at its deadline, unless it is cancelled first. */
 export class Alarms {
   readonly #pending = new Row<Alarm>();
   #timer: ReturnType<typeof setTimeout> | undefined;
@@ -33,11 +35,13 @@ export class Alarms {
   }
 
   cancel(alarm: Alarm): void {
-    // The timer stops by itself at its next step: calls come in quick succession.
+    // Leave the timer running, as another call usually follows. It stops at its next step if idle.
     this.#pending.remove(alarm);
   }
 
-  /** Rejects with the signal's reason if it is aborted before. */
+  /**
+   * Resolves after `durationMs`, or rejects with the signal's reason if the signal aborts first.
+   */
   sleep(durationMs: number, signal?: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       if (signal?.aborted) return reject(signal.reason);
@@ -52,7 +56,7 @@ export class Alarms {
     });
   }
 
-  /** Stops the timer now rather than at its next step, if nothing waits. */
+  /** Stops the timer immediately if no deadline is pending. */
   rest(): void {
     if (this.#pending.first !== undefined) return;
     clearTimeout(this.#timer);
@@ -73,7 +77,7 @@ export class Alarms {
     let nextMs = Infinity;
     for (const alarm of this.#pending.all()) {
       if (alarm.atMs > nowMs) nextMs = Math.min(nextMs, alarm.atMs);
-      // An earlier one may have cancelled it.
+      // An earlier callback in this loop may have cancelled the alarm.
       else if (this.#pending.remove(alarm)) alarm.ring();
     }
     if (nextMs < this.#timerAtMs) this.#schedule(nextMs);

@@ -1,4 +1,4 @@
-// One request to one node, answered within its time or given up. Knows nothing of retries.
+// Sends one HTTP request to one node with a deadline. Retries are handled in `caller.ts`.
 
 import type { Alarms } from "./alarms.ts";
 import { onAbort } from "./on_abort.ts";
@@ -8,13 +8,13 @@ export interface AttemptInit {
   readonly method: string;
   readonly headers: Record<string, string>;
   readonly body: string | Uint8Array<ArrayBuffer> | undefined;
-  /** On the clock of performance.now(). */
+  /** Deadline on the `performance.now()` clock. */
   readonly deadlineMs: number;
-  /** The caller's: aborts the attempt. */
+  /** Caller's signal, which aborts the attempt. */
   readonly signal: AbortSignal | undefined;
 }
 
-/** The attempt took longer than it may. */
+/** Error for an attempt that exceeded its deadline. */
 export class AttemptTimeout extends Error {
   override readonly name = "AttemptTimeout";
 
@@ -23,7 +23,7 @@ export class AttemptTimeout extends Error {
   }
 }
 
-/** An answer to a request of its own. */
+/** Response to a call that was sent as a separate HTTP request. */
 export class HttpAnswer implements Answer {
   readonly status: number;
   readonly text: string;
@@ -35,7 +35,7 @@ export class HttpAnswer implements Answer {
     this.#headers = headers;
   }
 
-  /** Reads the whole body. */
+  /** Reads the entire response body. */
   static async of(response: Response): Promise<HttpAnswer> {
     return new HttpAnswer(response, await response.text());
   }
@@ -55,7 +55,10 @@ export class HttpAnswer implements Answer {
   }
 }
 
-/** Rejects if no whole answer came: with AttemptTimeout, the signal's reason or the connection's error. */
+/**
+ * Sends the request and reads the response. If no complete response arrives, rejects with
+ * `AttemptTimeout`, the signal's reason or the connection error.
+ */
 export async function attempt(
   fetcher: typeof fetch,
   alarms: Alarms,
@@ -71,7 +74,7 @@ export async function attempt(
     const response = await fetcher(url, { method, headers, body, signal: controller.signal });
     return await HttpAnswer.of(response);
   } catch (error) {
-    // What fetch throws when it is aborted differs between runtimes; the reason does not.
+    // Runtimes differ in what an aborted `fetch` throws, so throw the signal's reason instead.
     throw controller.signal.aborted ? controller.signal.reason : error;
   } finally {
     alarms.cancel(alarm);

@@ -1,4 +1,5 @@
-// What a call is: the request, which is fixed, and how far it has come. Types, and what can be told from them.
+// Data model of a call (an immutable request plus its retry state) and its encoding for
+// `POST /calls`.
 
 import type { CallOutcome } from "../call_outcome.ts";
 import { base64OfBytes } from "../forms/base64.ts";
@@ -9,55 +10,67 @@ import type { Ticket } from "./session.ts";
 import { TEXT_HEADERS } from "../forms/value.ts";
 import type { Answer, Verdict } from "./verdict.ts";
 
-/** What is asked, of whichever node. */
+/** A request, independent of the node that receives it. */
 export interface CallRequest {
   readonly method: "GET" | "PUT" | "POST" | "DELETE";
-  /** Without the key, for metrics. */
+  /** Path without the key, for metrics. */
   readonly route: string;
-  /** Path and query. */
+  /** Path and query string. */
   readonly target: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array<ArrayBuffer>;
-  /** Of the key; undefined: any node serves it as well as any other. */
+  /** Partition of the key, or undefined if any node can serve the request equally well. */
   readonly partition: number | undefined;
-  /** All that it changes, if they are several. */
+  /** All partitions that the request touches, if there is more than one. */
   readonly partitions?: readonly number[];
-  /** Whether the node may hand it on, though we take it for the leader: parts of it may lie elsewhere. */
+  /** Whether the presumed leader may forward the request, which may involve other partitions. */
   readonly forward?: boolean;
   /**
-   * `read`: by the leader. `stale`: by the nearest replica. `session`: a write under the session.
-   * `keyed`: a write that brings its own idempotency key. `once`: one that has none; it is not sent again
-   * once it may have had an effect.
+   * Routing and retry class:
+   * - `read`: served by the leader.
+   * - `stale`: served by the nearest replica.
+   * - `session`: a write that is deduplicated by its session sequence number.
+   * - `keyed`: a write with its own idempotency key.
+   * - `once`: a write without deduplication. It is not retried once it may have taken effect.
    */
   readonly kind: "read" | "stale" | "session" | "keyed" | "once";
-  /** It waits for something on the node: it may take this much longer, and takes no room from other calls. */
+  /**
+   * Time for which the request may block on the node (long polling). It extends the attempt
+   * timeout, and the call does not count as in flight.
+   */
   readonly waitMs?: number;
-  /** What an answer means, where it is more than its status and code say. */
+  /** Custom response classifier, for routes where the status and error code are not enough. */
   readonly judge?: (answer: Answer) => Verdict;
 }
 
-/** A call under way. */
+/** State of a call in progress. */
 export interface Call {
   readonly request: CallRequest;
-  /** On the clock of performance.now(), as the next two. */
+  /** Start time. All times of a call are on the `performance.now()` clock. */
   readonly startedMs: number;
   readonly deadlineMs: number;
   readonly signal: AbortSignal | undefined;
-  /** All nodes of the cluster take calls that travel together. Does not change with a later map: see RULES 93. */
+  /**
+   * Whether the cluster supported batched calls and quick fingerprints when the call started. It is
+   * fixed for the call, so that all attempts have one fingerprint (invariant:
+   * same-call-on-every-path).
+   */
   readonly isQuick: boolean;
-  /** This one does. */
+  /** Whether this call is sent in a batch. */
   readonly travels: boolean;
-  /** It counts among the requests under way; what travels with others need not. */
+  /** Whether the call holds an in-flight permit across all of its attempts. */
   readonly isCounted: boolean;
-  /** The clock as last read: reading it costs more than all else between two attempts. */
+  /**
+   * Cached clock reading. Reading the clock costs more than the other work between two attempts.
+   */
   nowMs: number;
-  /** Shared and empty until a node fails. */
+  /** Nodes that have failed this call. All calls share one empty set until a node fails. */
   tried: ReadonlySet<PooledNode>;
-  /** Among the requests under way. */
+  /** In-flight permit, while the call holds one. */
   place: Place | undefined;
   ticket: Ticket | undefined;
   attempts: number;
-  /** How long it waits before the next one, at least; -1: not at all. */
+  /** Minimum delay before the next attempt, before jitter. -1 means no backoff at all. */
   waitMs: number;
   /** The outcome of all attempts so far. */
   readonly outcome: CallOutcome;
@@ -65,49 +78,55 @@ export interface Call {
   faults: number;
   timeouts: number;
   lastError: unknown;
-  /** What its caller gets in place of an answer. */
+  /** Error with which the call failed, for the `onCall` hook. */
   error: PontoonError | undefined;
 }
 
-/** One attempt of a call at one node. */
+/** One attempt of a call, sent to one node. */
 export interface Attempt {
   readonly call: Call;
   readonly node: PooledNode;
-  /** Whether the node may hand it on. */
+  /** Whether the node may forward the request. */
   readonly forward: boolean;
   readonly signal: AbortSignal | undefined;
-  /** How long the node may take. */
+  /** Timeout that is sent to the node. */
   readonly timeoutMs: number;
-  /** When its answer is no longer waited for; on the clock of performance.now(). */
+  /** Time at which the client stops waiting, on the `performance.now()` clock. */
   readonly deadlineMs: number;
 }
 
-/** Whether it may have an effect. */
+/** Returns whether the request can have an effect. */
 export function isWrite({ kind }: CallRequest): boolean {
   return kind === "session" || kind === "keyed" || kind === "once";
 }
 
-/** Longest body of a call that travels with others, in characters or bytes: they would wait for it. */
+/**
+ * Maximum body length of a batched call, in characters or bytes. A larger body would delay its
+ * batch.
+ */
 const LENGTH_MAX = 64 * 1024;
 
-/** Whether it may travel with others: one node answers it by itself, and soon. */
+/** Returns whether the request can be batched: it is small, and a single partition serves it. */
 export function mayTravel({ kind, partition, partitions, forward, body }: CallRequest): boolean {
   return partition !== undefined && partitions === undefined && forward !== true &&
     kind !== "keyed" && kind !== "once" &&
     (body === undefined || body.length <= LENGTH_MAX);
 }
 
-/** Text that JSON has as it is. */
+/** Matches strings that need no escaping in JSON. */
 const PLAIN = /^[ !#-[\]-~]*$/;
 
-/** A call as POST /calls has it. `minApplied`: what a stale read must not fall behind. */
+/**
+ * Encodes a call for `POST /calls`. `minApplied` is the lowest applied index that a stale read
+ * accepts.
+ */
 export function callText(
   { method, target, headers, body }: CallRequest,
   timeoutMs: number,
   place: readonly [sequence: number, acknowledged: number] | undefined,
   minApplied: number | undefined,
 ): string {
-  // Neither has a character that JSON escapes.
+  // Neither the method nor the target contains a character that JSON escapes.
   const start = `["${method}","${target}",${timeoutMs}`;
   if (place === undefined && headers === undefined && body === undefined) {
     return minApplied === undefined
@@ -122,7 +141,7 @@ export function callText(
     : PLAIN.test(body)
     ? `"${body}"`
     : JSON.stringify(body);
-  // Text without more needs none.
+  // The plain-text content type is the default, so it is omitted.
   const more = headers === undefined || headers === TEXT_HEADERS
     ? ""
     : `,${JSON.stringify(headers)}`;

@@ -1,29 +1,32 @@
-// Lines of calls on their way to a node, and the pieces in which lines of answers come back.
+// NDJSON framing for `POST /calls`: callbacks for a batch in flight, and a splitter for the
+// response stream.
 
 import type { Answer } from "./verdict.ts";
 
 export interface LineReceiver {
-  /** Some of the answers, out of a line of answers. */
+  /**
+   * Delivers some of the batch's responses. `line` is the NDJSON line that they were parsed from.
+   */
   answered(answers: readonly (readonly unknown[])[], line: string): void;
-  /** The node takes no such line. */
+  /** Reports that the batch as a whole got a status other than 200. */
   refused(answer: Answer): void;
-  /** No more answers come. */
+  /** Reports that no more responses will arrive. */
   lost(error: unknown): void;
 }
 
-/** A line on its way. */
+/** Handle of a batch in flight. */
 export interface Carried {
-  /** Nobody waits for what is still to come. `isLate`: something should have come by now. */
+  /** Stops waiting for the remaining responses. `isLate` is true if one of the calls timed out. */
   abandon(isLate: boolean): void;
 }
 
 const LF = 0x0a;
 const decoder = new TextDecoder();
 
-/** Makes lines of text that comes in pieces. */
+/** Splits a stream of UTF-8 chunks into lines. */
 export class LineReader {
   readonly #onLine: (line: string) => void;
-  /** Of a line that is not over. */
+  /** Chunks of the current, incomplete line. */
   #pieces: Uint8Array[] = [];
 
   constructor(onLine: (line: string) => void) {

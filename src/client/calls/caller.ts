@@ -1,6 +1,15 @@
-// A call: as many attempts, at as many nodes, as it takes to get a decided answer within the deadline. Owns
-// the policy of retries. Writes go under the client's session or a key, so that no retry acts twice; what a
-// call says of its outcome covers all of its attempts (RULES 14).
+// Retry loop of the SDK. Executes a call by sending attempts to one node after another until it
+// gets a definitive response or reaches its deadline.
+//
+// 1. Acquire an in-flight permit and, for a session write, a sequence number.
+// 2. Choose a node: the partition's leader if it is known, otherwise the nearest replica.
+// 3. Send an attempt and classify the response (`verdict.ts`).
+// 4. Return a definitive response or throw a permanent error. Otherwise update the routing table,
+//    back off and continue at step 2.
+//
+// Every attempt of a write carries the same session sequence number or idempotency key, so the
+// write is applied at most once. A reported outcome covers all attempts: once one of them may have
+// been applied, the outcome stays `unknown` (invariant: outcome-per-call).
 
 import { refuseMisnamed } from "../arguments.ts";
 import { CallOutcome } from "../call_outcome.ts";
@@ -26,11 +35,14 @@ export interface CallerParts extends SenderParts {
 
 const BACKOFF_MS_MIN = 10;
 const BACKOFF_MS_MAX = 1000;
-/** Refusals in a row that name a leader and are followed at once. */
+/** Number of leader redirects per call that are followed without backoff. */
 const HOPS_MAX = 3;
-/** A node's faults that are tried again: a fault that repeats is a bug, not an outage. */
+/**
+ * Number of internal server errors per call that are retried. A repeated one is a bug, not an
+ * outage.
+ */
 const FAULTS_MAX = 2;
-/** Calls under way of those that are made as one: a few lines to each node. */
+/** Maximum concurrency of `callEach`, which is enough for a few batches per node. */
 const EACH_MAX = 2048;
 
 const NO_OPTIONS: CallOptions = {};
@@ -38,16 +50,16 @@ const NO_NODES: ReadonlySet<PooledNode> = new Set();
 
 interface Target {
   node: PooledNode;
-  /** Whether it may hand the call on. */
+  /** Whether the node may forward the call. */
   readonly forward: boolean;
-  /** Further nodes that may be asked. */
+  /** Additional replicas for a hedged read. */
   readonly hedged: readonly PooledNode[];
 }
 const NOT_HEDGED: readonly PooledNode[] = [];
 
 const asItIs = (answer: Answer): Answer => answer;
 
-/** All that a write may change. */
+/** Returns every partition that a write may change. */
 function partitionsOf({ partition, partitions }: CallRequest): readonly number[] {
   return partitions ?? [partition ?? UNKNOWN_PARTITION];
 }
@@ -56,10 +68,10 @@ export class Caller {
   readonly routing: Routing;
   readonly #parts: CallerParts;
   readonly #sender: Sender;
-  /** Highest index seen of each partition: no stale read may show less. */
+  /** Highest applied index seen per partition. Stale reads must not return older state. */
   readonly #applied = new Map<number, number>();
   #closed = false;
-  /** Calls, and groups of calls, that `close` waits for, and what it does then. */
+  /** Number of calls and call groups that `close` waits for. `#idle` runs when it drops to zero. */
   #underWay = 0;
   #idle = () => {};
 
@@ -69,7 +81,7 @@ export class Caller {
     this.#sender = new Sender(parts, this.#applied);
   }
 
-  /** Refuses further calls; resolves when those under way have ended. */
+  /** Rejects new calls, and resolves when the calls in flight have finished. */
   async close(): Promise<void> {
     this.#closed = true;
     if (this.#underWay > 0) await new Promise<void>((resolve) => this.#idle = resolve);
@@ -80,18 +92,21 @@ export class Caller {
     if (--this.#underWay === 0) this.#idle();
   }
 
-  /** When a call with these options has to have its answer. Throws RangeError. */
+  /** Returns the deadline of a call with these options. Throws `TypeError` or `RangeError`. */
   deadlineOf(options: CallOptions, startedMs = performance.now()): number {
     refuseMisnamed(options);
     return startedMs + checkedTimeoutMs(options.timeoutMs ?? this.#parts.timeoutMs);
   }
 
-  /** A decided answer: 2xx, 404 about the key, or 412. Throws PontoonError. */
+  /** Returns a definitive response: 2xx, 404 for a missing key, or 412. Throws `PontoonError`. */
   call(request: CallRequest, options: CallOptions = NO_OPTIONS): Promise<Answer> {
     return this.ask(() => request, options, asItIs);
   }
 
-  /** The same, for a request that is yet to be made, which may throw, and with the answer as `read` gives it. */
+  /**
+   * Works like `call`, but builds the request with `make`, which may throw, and decodes the
+   * response with `read`.
+   */
   ask<T>(
     make: () => CallRequest,
     options: CallOptions,
@@ -100,7 +115,7 @@ export class Caller {
     return this.#closed ? Promise.reject(closedError()) : this.#run(make, options, read);
   }
 
-  /** Sends many calls concurrently. Each has a response or a failure of its own. */
+  /** Sends many calls concurrently, and returns a response or an error for each. */
   callEach(
     requests: readonly CallRequest[],
     options: CallOptions = NO_OPTIONS,
@@ -162,7 +177,7 @@ export class Caller {
           if (this.#isDecided(call, target.node, answer)) return read(answer);
         } catch (cause) {
           if (cause instanceof PontoonError) throw cause;
-          // Nor is it an answer if it can't be read: a proxy's page, say.
+          // A response that cannot be parsed, such as a proxy's error page, counts as lost.
           this.#noAnswer(call, target, cause);
         }
         await this.#pause(call);
@@ -221,7 +236,10 @@ export class Caller {
     hooks.onCall({ method, route, attempts, durationMs: performance.now() - startedMs, error });
   }
 
-  /** Takes a place among the requests under way, and for a write one in the session; false: not both are free. */
+  /**
+   * Tries to acquire an in-flight permit and, for a session write, a sequence number. Returns false
+   * if either is unavailable.
+   */
   #enter(call: Call): boolean {
     const { limiter, session } = this.#parts;
     if (call.isCounted) {
@@ -268,7 +286,8 @@ export class Caller {
       return { node: leader, forward: request.forward === true, hedged: NOT_HEDGED };
     }
     if (leader === undefined) keeper.hint();
-    // Any replica knows the leader better than this client, and may reach it where this client can't.
+    // A replica knows the leader better than this client does, and may be able to reach it when
+    // this client cannot.
     return { node: pool.nearest(replicas, nowMs, tried), forward: true, hedged: NOT_HEDGED };
   }
 
@@ -280,9 +299,9 @@ export class Caller {
   }
 
   /**
-   * The first answer of several replicas, each asked a while after the one before. A refusal that may be tried again sends
-   * the read on to the next, as silence does, and is the answer only if no replica has a better one. `target` then names
-   * the node that gave it.
+   * Performs a hedged read: queries the replicas `hedgeAfterMs` apart and returns the first
+   * response. A retryable rejection moves on to the next replica, and is returned only if no
+   * replica does better. Sets `target.node` to the node that responded.
    */
   async #askSeveral(call: Call, target: Target): Promise<Answer> {
     const { alarms, hedgeAfterMs } = this.#parts;
@@ -309,7 +328,10 @@ export class Caller {
     }
   }
 
-  /** It may have arrived there, unless there was no connection. Throws if it can't be tried again. */
+  /**
+   * Handles an attempt without a response. A write counts as possibly applied unless it was
+   * provably never sent. Throws if the call must not be retried.
+   */
   #noAnswer(call: Call, { node, hedged }: Target, cause: unknown): void {
     const { request, signal } = call;
     const isUnsent = wasNeverSent(cause);
@@ -323,7 +345,10 @@ export class Caller {
     if (hedged.length === 0) this.#lostNode(call, node);
   }
 
-  /** Whether it is the call's answer; else it says what comes next. Throws what can't be helped. */
+  /**
+   * Returns whether the response is definitive, and otherwise prepares the retry. Throws a
+   * permanent error.
+   */
   #isDecided(call: Call, node: PooledNode, answer: Answer): boolean {
     const { request } = call;
     const verdict = request.judge?.(answer) ?? verdictOf(answer, isWrite(request));
@@ -335,7 +360,10 @@ export class Caller {
     return true;
   }
 
-  /** Takes in what a refusal says; returns how long to wait at least. Throws what can't be helped. */
+  /**
+   * Updates the routing state from an error response and returns the value for `call.waitMs`.
+   * Throws a permanent error.
+   */
   #learn(call: Call, node: PooledNode, verdict: Exclude<Verdict, { kind: "decided" }>): number {
     const { routing, pool, keeper } = this.#parts;
     const { partition } = call.request;
@@ -358,7 +386,7 @@ export class Caller {
         if (verdict.where === "faulty" && ++call.faults > FAULTS_MAX) {
           throw failed(call, error.code, error.message);
         }
-        // Half of the wait is the earliest that it would be tried again.
+        // With jitter, the earliest retry is after half of the requested delay.
         if (verdict.waitMs / 2 > call.deadlineMs - performance.now()) throw givenUp(call);
         if (verdict.where === "same") return verdict.waitMs;
         if (error.code === "stopping") node.failed(performance.now(), 1000);
@@ -368,12 +396,13 @@ export class Caller {
   }
 
   #lostNode(call: Call, node: PooledNode): void {
-    // A partition without quorum says nothing of the others that the node leads.
+    // Do not mark a node as down if it has served other calls: only this partition may lack a
+    // quorum.
     if (!node.hasAnsweredSince(call.nowMs)) node.failed(performance.now());
     this.#passOver(call, node);
   }
 
-  /** The next attempt goes elsewhere. */
+  /** Steers the next attempt away from `node`. */
   #passOver(call: Call, node: PooledNode): void {
     const { routing, keeper } = this.#parts;
     const { partition } = call.request;
@@ -384,7 +413,9 @@ export class Caller {
     keeper.hint();
   }
 
-  /** Waits before the next attempt: exponential, jittered, never past the deadline. */
+  /**
+   * Waits before the next attempt, using exponential backoff with jitter, capped at the deadline.
+   */
   async #pause(call: Call): Promise<void> {
     const ceilingMs = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** Math.min(call.attempts, 10));
     const backoffMs = Math.max(call.waitMs, ceilingMs) * (0.5 + Math.random() / 2);
@@ -395,19 +426,22 @@ export class Caller {
     call.nowMs = performance.now();
   }
 
-  /** The log index up to which this client has seen the partition; 0 for none. */
+  /** Returns the highest applied index that this client has seen for the partition, or 0. */
   appliedAt(partition: number): number {
     return this.#applied.get(partition) ?? 0;
   }
 
-  /** Calls `noteApplied` for each partition in the `applied` member of a response. */
+  /** Calls `noteApplied` for each partition in the `applied` field of a response. */
   noteAllApplied(applied: Readonly<Record<string, number>>): void {
     for (const [partition, index] of Object.entries(applied)) {
       this.noteApplied(Number(partition), index);
     }
   }
 
-  /** The caller has seen `partition` at this index: no later stale `get` shows less. */
+  /**
+   * Records that the client has seen `partition` at this index, so that later stale reads are at
+   * least as new.
+   */
   noteApplied(partition: number, applied: number): void {
     if (applied > (this.#applied.get(partition) ?? 0)) this.#applied.set(partition, applied);
   }

@@ -1,5 +1,5 @@
-// Takes lines of calls to nodes, and their answers back: over a request that stays open, where the runtime has one and
-// it has proven itself; else each by a request of its own.
+// Transport for batches of calls. Uses one long-lived duplex request per node if the runtime has
+// sockets and the node has accepted the stream. Otherwise each batch is a separate `POST /calls`.
 
 import { HttpAnswer } from "./attempt.ts";
 import { type Carried, LineReader, type LineReceiver } from "./call_lines.ts";
@@ -8,22 +8,25 @@ import { canStream } from "./streamed_post.ts";
 
 export interface CarrierParts {
   readonly fetch: typeof fetch;
-  /** Whether that is the runtime's own: else everything has to go by it. */
+  /**
+   * Whether `fetch` is the runtime's own. A custom `fetch` must see all traffic, so it disables
+   * streams.
+   */
   readonly isPlain: boolean;
-  /** The header of this name, if there is a token. */
+  /** Returns the `Authorization` header, if a bearer token is configured. */
   authorization(): string | undefined;
 }
 
-/** Lines to a node after which a request is opened: most scripts send fewer. */
+/** Number of batches sent to a node before a stream is opened. Most short scripts send no more. */
 const LINES_BEFORE = 2;
-/** Where none could be opened, or the token is another one each time, the next one is tried after this long. */
+/** Delay before opening another stream, after one failed to open or the bearer token changed. */
 const RETRY_MS = 60_000;
 
-/** What is known of a node. */
+/** Stream state for one node. */
 interface Way {
   lines: number;
   open: OpenRequest | undefined;
-  /** The token that it was opened with. */
+  /** `Authorization` header with which the stream was opened. */
   authorization: string | undefined;
   retryAtMs: number;
 }
@@ -38,13 +41,18 @@ export class Carrier {
     this.#mayOpen = parts.isPlain && canStream();
   }
 
-  /** `line` is the document of POST /calls without its first brace, and has `count` calls. */
+  /**
+   * Sends a batch of `count` calls. `line` is the JSON body of `POST /calls` without its opening
+   * brace.
+   */
   carry(url: string, line: string, count: number, receiver: LineReceiver): Carried {
     const open = this.#mayOpen ? this.#openTo(url) : undefined;
     return open?.carry(line, count, receiver) ?? this.#request(url, line, count, receiver);
   }
 
-  /** The open request to a node if it can be used now; else one may be under way for later. */
+  /**
+   * Returns the node's stream if it is ready. Otherwise may start to open one for later batches.
+   */
   #openTo(url: string): OpenRequest | undefined {
     const nowMs = performance.now();
     const authorization = this.#parts.authorization();
@@ -64,7 +72,8 @@ export class Carrier {
       try {
         way.open = new OpenRequest(`${url}/calls`, authorization, nowMs);
       } catch {
-        // As of a token that no header can hold: fetch says what is wrong.
+        // The token may be an invalid header value, for example. The `fetch` fallback reports the
+        // error.
         way.retryAtMs = nowMs + RETRY_MS;
       }
     }
@@ -87,7 +96,7 @@ export class Carrier {
         left -= answers.length;
         receiver.answered(answers, text);
       });
-      // Read as it comes: one slow call holds up no other.
+      // Process responses as they arrive, so that a slow call does not block the others.
       const reader = response.body!.getReader();
       for (;;) {
         const { done, value } = await reader.read();

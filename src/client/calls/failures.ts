@@ -1,22 +1,27 @@
-// How a call ends without a decided answer, and how long it may try to get one.
+// Timeout limits of a call, and the errors for a call that ends without a definitive response.
 
 import type { Call } from "./call.ts";
 import { PontoonError } from "../error.ts";
 
-/** Far below the time that a session's outcomes are remembered (RULES 16): no retry comes after it. */
+/**
+ * Maximum call timeout. It is well below the retention of a session's cached results, so that no
+ * retry arrives after them (invariant: session-retention).
+ */
 export const TIMEOUT_MS_MAX = 240_000;
-/** How much longer than the node we wait: its own verdict says more than our silence. */
+/**
+ * Time that the client waits beyond the node's timeout, as the node's error is more informative.
+ */
 export const GRACE_MS = 150;
 
-/** Throws RangeError for what is no time of a call. */
+/** Returns `timeoutMs`, or throws `RangeError` if it is out of range. */
 export function checkedTimeoutMs(timeoutMs: number): number {
   if (timeoutMs >= 1 && timeoutMs <= TIMEOUT_MS_MAX) return timeoutMs;
   throw new RangeError(`timeoutMs takes 1 to ${TIMEOUT_MS_MAX}: got ${timeoutMs}`);
 }
 
 /**
- * Whether no further attempt should begin. One that has no time left for the node's verdict would turn a refusal, by
- * which nothing was done, into an unknown outcome.
+ * Returns whether it is too late to start another attempt. After a rejection this requires a
+ * margin, because an attempt that times out on the client would turn outcome `none` into `unknown`.
  */
 export function isTooLate({ startedMs, deadlineMs, nowMs, lastError, outcome }: Call): boolean {
   const leftMs = deadlineMs - nowMs;
@@ -25,7 +30,7 @@ export function isTooLate({ startedMs, deadlineMs, nowMs, lastError, outcome }: 
   return leftMs < Math.min(2 * GRACE_MS, (deadlineMs - startedMs) / 4);
 }
 
-/** An error that covers all attempts of the call (RULES 14). */
+/** Builds an error whose outcome covers all attempts of the call (invariant: outcome-per-call). */
 export function failed(call: Call, code: string, message: string, cause?: unknown): PontoonError {
   return new PontoonError(message, {
     code,
@@ -35,7 +40,7 @@ export function failed(call: Call, code: string, message: string, cause?: unknow
   });
 }
 
-/** The deadline has passed, or the caller does not want the answer any more. */
+/** Builds the error for a call that was aborted or reached its deadline. */
 export function givenUp(call: Call): PontoonError {
   const { attempts, lastError, signal } = call;
   if (signal?.aborted) {

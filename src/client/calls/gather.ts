@@ -1,6 +1,10 @@
-// Calls to one node travel together: those begun in the same turn, and those that come while a line of calls is on its
-// way. A lone call waits for nothing. Each keeps its own deadline, signal, place in the session and answer; whether it is
-// asked again is the caller's business (caller.ts). What a line says: src/http/API.md, POST /calls. RULES 93 to 98.
+// Client-side request batching for `POST /calls` (see `src/http/API.md`), similar to Nagle's
+// algorithm.
+//
+// Calls to one node share a batch if they start in the same event loop turn, or while the previous
+// batch awaits its first response. A single call on an idle queue is sent without delay. Each call
+// keeps its own deadline, signal, sequence number and response (invariants: sequence-per-call,
+// calls-end-independently). Retries are handled in `caller.ts`.
 
 import type { Alarm, Alarms } from "./alarms.ts";
 import { AttemptTimeout } from "./attempt.ts";
@@ -13,33 +17,38 @@ import { PontoonError } from "../error.ts";
 import { NeverSent } from "./unsent.ts";
 import type { Answer } from "./verdict.ts";
 
-/** Lines of one kind to one node that wait for their first answer. With more of them, lines get shorter. */
+/**
+ * Maximum number of batches per queue that await a first response. More would make batches smaller.
+ */
 const UNANSWERED_MAX = 1;
-/** Of lines with calls that wait on the node. Browsers open six connections to a host, and other calls need some. */
+/**
+ * The same limit for long polls. Browsers allow six connections per host, and other calls need
+ * some.
+ */
 const WAITS_MAX = "document" in globalThis || "importScripts" in globalThis ? 2 : Infinity;
-/** A line that takes twice the usual time, and at least this long, holds up no further one. */
+/** A batch stops blocking the next one after twice the average latency, but no sooner than this. */
 const PATIENCE_MS_MIN = 5;
 /**
- * Steps of the microtask queue without a further call after which a line leaves: answers that come together lead to calls
- * that come together, a few steps apart.
+ * Number of microtask steps without a new call after which a batch is sent. Responses that arrive
+ * together trigger new calls a few steps apart, and those should share a batch.
  */
 const QUIET_STEPS = 8;
 const CALLS_MAX = 500;
-/** Characters of a line. */
+/** Maximum length of a batch, in characters. */
 const LINE_LENGTH_MAX = 256 * 1024;
 
-/** What a node says to one call: see POST /calls. */
+/** Wire format of one call's response in `POST /calls`. */
 type AnswerParts = readonly [
   place: number,
   status: number,
   applied: number,
   document: unknown,
   retryAfterSeconds?: number,
-  /** In place of the document, if that has line breaks. */
+  /** Raw body, sent instead of `document` if the JSON contains line breaks. */
   text?: string,
 ];
 
-/** One answer out of a line. */
+/** Response to one call of a batch. */
 class LineAnswer implements Answer {
   readonly #line: string;
   readonly #index: number;
@@ -68,7 +77,7 @@ class LineAnswer implements Answer {
     return (this.#parts[4] ?? 0) * 1000;
   }
 
-  /** As it was sent, to the byte. */
+  /** The body exactly as the node sent it. */
   get text(): string {
     if (this.#parts[5] !== undefined) return this.#parts[5];
     const answers = memberSlices(this.#line).get("answers")!;
@@ -80,15 +89,15 @@ class LineAnswer implements Answer {
 
 type Settled = Answer | Promise<Answer>;
 
-/** A call that waits for its answer. */
+/** A batched call that awaits its response. */
 class Waiting {
   readonly attempt: Attempt;
-  /** As a line has it. */
+  /** The call, encoded for `POST /calls`. */
   readonly text: string;
   readonly #resolve: (answer: Settled) => void;
   readonly #reject: (reason: unknown) => void;
   readonly #forget: (() => void) | undefined;
-  /** In which it has left. */
+  /** Batch in which the call was sent, or undefined while it is queued. */
   line: Line | undefined = undefined;
   isOver = false;
 
@@ -111,7 +120,7 @@ class Waiting {
     this.#end(false);
   }
 
-  /** What had not left, had no effect. */
+  /** Rejects the call. A call that is still queued fails with `NeverSent`, as it had no effect. */
   fail(reason: unknown): void {
     if (this.isOver) return;
     const isUnsent = this.line === undefined && !(reason instanceof PontoonError);
@@ -129,15 +138,15 @@ class Waiting {
 interface LaneParts {
   readonly alarms: Alarms;
   readonly carrier: Carrier;
-  /** Has a call answered as a request of its own. */
+  /** Sends an attempt as a separate HTTP request. */
   alone(attempt: Attempt): Promise<Answer>;
 }
 
 const NO_CALLS: readonly Waiting[] = [];
 
-/** Calls that have left together, until none of them waits any more. */
+/** A batch in flight. It lives until all of its calls have finished. */
 class Line implements LineReceiver {
-  /** None once it is over: what still knows the line then keeps nothing else. */
+  /** Calls of the batch. Cleared at the end, so that a lingering reference does not retain them. */
   calls: readonly Waiting[];
   readonly #lane: Lane;
   readonly #parts: LaneParts;
@@ -145,7 +154,7 @@ class Line implements LineReceiver {
   readonly #carried: Carried;
   #open: number;
   #isAnyLate = false;
-  /** The next line waits for this one until then. */
+  /** Timer after which this batch stops blocking the next one. */
   #patience: Alarm | undefined;
 
   constructor(
@@ -176,7 +185,8 @@ class Line implements LineReceiver {
       bestStatus = Math.min(bestStatus, status);
       const one = calls[place];
       if (one === undefined || one.isOver) continue;
-      // Status 0: its answer is too long for company.
+      // Status 0 means that the response is too large for a batch, so the call is resent
+      // separately.
       one.answer(
         status === 0 ? this.#parts.alone(one.attempt) : new LineAnswer(text, i, parts),
       );
@@ -195,7 +205,7 @@ class Line implements LineReceiver {
     for (const one of this.calls) one.fail(error);
   }
 
-  /** One of its calls waits no more; `isLate`: for want of an answer in its time. */
+  /** Records that one of the calls has finished. `isLate` is true if it timed out. */
   left(isLate: boolean): void {
     this.#isAnyLate ||= isLate;
     if (--this.#open > 0) return;
@@ -213,7 +223,7 @@ class Line implements LineReceiver {
   }
 }
 
-/** Calls of one kind to one node. */
+/** Batching queue for one kind of call to one node. */
 class Lane {
   readonly #parts: LaneParts;
   readonly url: string;
@@ -222,10 +232,13 @@ class Lane {
   #waiting: Waiting[] = [];
   readonly #underWay = new Set<Line>();
   #unanswered = 0;
-  /** Usual time to the first answer to a line. */
+  /** Moving average of the time until a batch's first response. */
   #usualMs = 0;
   #isLeaving = false;
-  /** For the earliest deadline: an alarm a call would cost more than all else here. */
+  /**
+   * Timer for the earliest deadline. A timer per call would cost more than the rest of the
+   * batching.
+   */
   #alarm: Alarm | undefined;
 
   constructor(parts: LaneParts, url: string, head: string, isForWaits: boolean) {
@@ -270,7 +283,7 @@ class Lane {
     this.#alarm = undefined;
   }
 
-  /** The next line leaves, if there is one and it may. */
+  /** Schedules the next batch if calls are queued and the in-flight limit allows it. */
   #sendNext(): void {
     const unansweredMax = this.isForWaits ? WAITS_MAX : UNANSWERED_MAX;
     if (this.#isLeaving || this.#waiting.length === 0 || this.#unanswered >= unansweredMax) return;
@@ -278,7 +291,7 @@ class Lane {
     this.#leave();
   }
 
-  /** Sends what waits once no more calls come in this turn. */
+  /** Waits until no more calls arrive in this turn, and then sends a batch. */
   async #leave(): Promise<void> {
     for (let quiet = 0, count = 0; quiet < QUIET_STEPS; quiet++) {
       await undefined;
@@ -290,7 +303,7 @@ class Lane {
     let length = 0;
     let taken = 0;
     for (const one of this.#waiting) {
-      // Given up before it was sent.
+      // Skip calls that timed out or were aborted while queued.
       if (!one.isOver) {
         length += one.text.length;
         if (calls.length === CALLS_MAX || length > LINE_LENGTH_MAX && calls.length > 0) break;
@@ -305,18 +318,18 @@ class Lane {
 
   #send(calls: readonly Waiting[]): void {
     this.#unanswered++;
-    // A partition without quorum holds up no other.
+    // Bound the wait, so that a partition without a quorum does not block the others.
     const patienceMs = this.isForWaits ? Infinity : Math.max(PATIENCE_MS_MIN, 2 * this.#usualMs);
     const text = `${this.#head}${calls.map(({ text }) => text).join()}]}`;
     this.#underWay.add(new Line(this, this.#parts, calls, text, patienceMs));
   }
 
-  /** The first answer to a line came after this long. */
+  /** Records the time until a batch's first response. */
   took(durationMs: number): void {
     this.#usualMs += 0.1 * (durationMs - this.#usualMs);
   }
 
-  /** A line holds up the next one no more. */
+  /** Records that a batch no longer blocks the next one. */
   goOn(): void {
     this.#unanswered--;
     this.#sendNext();
@@ -327,7 +340,7 @@ class Lane {
     this.#rest();
   }
 
-  /** A program that is done ends, though its last call had time left. */
+  /** Cancels the deadline timer when idle, so that it does not keep the process alive. */
   #rest(): void {
     if (this.#underWay.size === 0 && this.#waiting.length === 0) this.#cancelAlarm();
   }
@@ -336,7 +349,7 @@ class Lane {
 export class Gatherer {
   readonly #parts: LaneParts;
   readonly #sessionId: string;
-  /** By the node's address, and by kind. */
+  /** Queues by node URL, indexed by kind of call. */
   readonly #lanes = new Map<string, Lane[]>();
 
   constructor(parts: LaneParts, sessionId: string) {
@@ -345,8 +358,8 @@ export class Gatherer {
   }
 
   /**
-   * The node's answer to a call, which lines have as `text`. Rejects with AttemptTimeout, the signal's reason or the
-   * connection's error; with NeverSent if it had not left by then.
+   * Queues an attempt, encoded as `text`, and returns its response. Rejects with `AttemptTimeout`,
+   * the signal's reason or the connection error, or with `NeverSent` if the call was still queued.
    */
   send(attempt: Attempt, text: string): Promise<Answer> {
     return new Promise((resolve, reject) => {
@@ -356,13 +369,16 @@ export class Gatherer {
     });
   }
 
-  /** Ends the calls that still wait for something, and what is kept open for later ones. */
+  /** Fails all pending calls and closes the streams. */
   close(reason: PontoonError): Promise<void> {
     for (const lane of [...this.#lanes.values()].flat()) lane.close(reason);
     return this.#parts.carrier.close();
   }
 
-  /** Reads and writes apart: reads need not wait for disks. */
+  /**
+   * Returns the queue for an attempt. Reads have their own queues, so that they do not wait for
+   * fsyncs.
+   */
   #laneOf({ call: { request, ticket }, node: { url }, forward }: Attempt): Lane {
     let lanes = this.#lanes.get(url);
     if (lanes === undefined) this.#lanes.set(url, lanes = []);

@@ -1,5 +1,5 @@
-// Reads and writes of one key as requests, and their answers as what callers get. Whatever can't be sent is refused
-// here, before anything is.
+// Builds the requests for single-key reads and writes. Invalid arguments are rejected here, before
+// anything is sent.
 
 import type { CallRequest } from "./call.ts";
 import { type Key, keyTarget, latin1OfKey, withQuery } from "../forms/key.ts";
@@ -10,7 +10,7 @@ import type { DeleteOptions, EntryMaybe, JsonOptions, ReadOptions, SetOptions } 
 import { encodeValue, TEXT_HEADERS, TEXT_TYPE } from "../forms/value.ts";
 import type { Answer } from "./verdict.ts";
 
-/** Throws TypeError. */
+/** Builds `GET /key`. Throws `TypeError`. */
 export function readRequest(routing: Routing, key: Key, options: ReadOptions): CallRequest {
   const latin1 = latin1OfKey(key);
   return {
@@ -27,7 +27,7 @@ export function entryOfAnswer<T>(key: Key, answer: Answer, options: JsonOptions)
   return readEntry<T>(() => answer.text, answer.document as RecordDocument, options, key);
 }
 
-/** Throws TypeError or RangeError. */
+/** Builds `PUT /key`. Throws `TypeError` or `RangeError`. */
 export function setRequest(
   routing: Routing,
   key: Key,
@@ -52,7 +52,7 @@ export function setRequest(
   };
 }
 
-/** Throws TypeError or RangeError. */
+/** Builds `DELETE /key`. Throws `TypeError` or `RangeError`. */
 export function deleteRequest(routing: Routing, key: Key, options: DeleteOptions): CallRequest {
   const latin1 = latin1OfKey(key);
   return {
@@ -65,7 +65,7 @@ export function deleteRequest(routing: Routing, key: Key, options: DeleteOptions
   };
 }
 
-/** A document that is posted to what belongs to a key: `/ttl`, `/increment`. Throws TypeError or RangeError. */
+/** Builds a POST to a key's subresource, such as `/ttl`. Throws `TypeError` or `RangeError`. */
 export function postRequest(
   routing: Routing,
   key: Key,
@@ -85,7 +85,7 @@ export function postRequest(
   };
 }
 
-/** The condition of a write; none without `ifRevision`. Throws RangeError. */
+/** Returns the conditional headers for `ifRevision`, if it is set. Throws `RangeError`. */
 export function conditionHeaders(
   { ifRevision }: Pick<SetOptions, "ifRevision">,
   min = 0,

@@ -1,9 +1,12 @@
-// Waits of any length. The platform's timers fire at once when they are given more than 24.8 days.
+// Timer without a maximum delay. `setTimeout` fires immediately if its delay exceeds 24.8 days.
 
-/** The longest wait that a timer of the platform keeps. */
+/** Maximum delay that `setTimeout` supports. */
 export const TIMER_MS_MAX = 2 ** 31 - 1;
 
-/** Calls back once after `delayMs`, `Infinity` included. The returned function takes that back. */
+/**
+ * Calls `callback` after `delayMs`, which may be `Infinity`. Returns a function that cancels the
+ * timer.
+ */
 export function setLongTimer(callback: () => void, delayMs: number): () => void {
   let timer: ReturnType<typeof setTimeout>;
   const wait = (leftMs: number) => {

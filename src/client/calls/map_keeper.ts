@@ -1,5 +1,5 @@
-// Keeps the client's map fresh: asks for it at the start, whenever an answer hints that it is old, and now
-// and then while the client is in use. Never more than one request for it at a time.
+// Refreshes the client's cluster map: on connect, when a response suggests that it is stale, and
+// periodically while the client is in use. At most one refresh is in flight.
 
 import type { Alarms } from "./alarms.ts";
 import { attempt } from "./attempt.ts";
@@ -11,12 +11,12 @@ import type { Hooks } from "../types.ts";
 import { reasonOf } from "./unsent.ts";
 import { errorOf } from "./verdict.ts";
 
-/** A node that has not answered for this long is not waited for alone. */
+/** Delay after which the request for the map is also sent to the next node. */
 const STAGGER_MS = 200;
 const ASK_TIMEOUT_MS = 2000;
-/** Hints within this long after a refresh lead to the next one, not to one each. */
+/** Minimum interval between refreshes. Hints within it are ignored. */
 const REFRESH_INTERVAL_MS_MIN = 100;
-/** A map older than this is refreshed by the next call. */
+/** Age at which the next call triggers a refresh. */
 const REFRESH_AFTER_MS = 5_000;
 
 interface KeeperParts {
@@ -39,13 +39,16 @@ export class MapKeeper {
     this.#parts = parts;
   }
 
-  /** Resolves when a map has come; rejects if no node gave one. Joins a request that is under way. */
+  /** Fetches the map, or joins the refresh in flight. Rejects if no node returns a map. */
   refresh(signal?: AbortSignal): Promise<void> {
     this.#askedMs = performance.now();
     return this.#underWay ??= this.#refresh(signal).finally(() => this.#underWay = undefined);
   }
 
-  /** A hint that the map may be old: `epoch` is newer, or a node does not answer. Never throws. */
+  /**
+   * Starts a background refresh, because `epoch` is newer than the map or a node failed. Never
+   * throws.
+   */
   hint(epoch = Infinity): void {
     if (this.#closed || epoch <= this.#parts.routing.epoch || this.#underWay !== undefined) return;
     if (performance.now() - this.#askedMs < REFRESH_INTERVAL_MS_MIN) return;
@@ -54,12 +57,12 @@ export class MapKeeper {
     );
   }
 
-  /** Called with every call: keeps a map that nothing hints at from growing old. */
+  /** Refreshes the map in the background if it is old. Runs at the start of every call. */
   touch(nowMs: number): void {
     if (nowMs - this.#askedMs > REFRESH_AFTER_MS) this.hint();
   }
 
-  /** Resolves when nothing is under way any more. */
+  /** Stops refreshing, and resolves when no request is in flight. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#stop.abort();
@@ -84,7 +87,7 @@ export class MapKeeper {
     this.#parts.hooks.log?.("info", "new map", { epoch, members: members.length });
   }
 
-  /** Finds out whether the member can be reached from here. */
+  /** Checks whether the member is reachable from this client. */
   #probe(node: PooledNode): void {
     if (this.#closed || this.#probes.has(node)) return;
     const probe = this.#ask(node, this.#stop.signal).then(() => {}, (error) => {

@@ -1,24 +1,27 @@
-// The nodes that the client knows: how quickly each answers, and which did not lately. Owns no opinion
-// about who leads what; a wrong guess here costs a retry.
+// Latency-aware node selection. Tracks each known node's latency and recent failures; leadership is
+// tracked in `routing.ts`. A poor choice costs only a retry.
 
 import type { Member } from "../types.ts";
 
-/** Weight of the newest measurement in a node's latency: a slow answer has many reasons, a quick one shows a near node. */
+/**
+ * Weights of a new sample in the latency average. A slow response has many possible causes, but a
+ * fast one proves that the node is near.
+ */
 const SLOWER_WEIGHT = 0.1;
 const QUICKER_WEIGHT = 0.5;
-/** A node that failed is passed over for this long, doubling, while others answer. */
+/** Time for which a failed node is avoided. It doubles with each consecutive failure. */
 const DOWN_MS_MIN = 100;
 const DOWN_MS_MAX = 2000;
-/** One stale read in this number goes to another replica than the nearest, to keep measuring. */
+/** One in this many stale reads goes to a random replica, to keep latency estimates current. */
 const EXPLORE_ONE_IN = 64;
 
-/** One node as its answers show it. */
+/** Latency and health of one node, as observed by this client. */
 export class PooledNode {
-  /** `http://host:port`, no slash at its end. */
+  /** Base URL, such as `http://host:port`, without a trailing slash. */
   readonly url: string;
-  /** Moving average of what answered requests took; 0 until measured. */
+  /** Moving average of the response time, or 0 before the first sample. */
   latencyMs = 0;
-  /** Whose map it last told; undefined if it was never asked for one, or did not answer. */
+  /** Cluster ID in the node's last map. Undefined if it was never queried or the query failed. */
   clusterId: string | undefined;
   #failures = 0;
   #downUntilMs = 0;
@@ -32,7 +35,7 @@ export class PooledNode {
     return nowMs >= this.#downUntilMs;
   }
 
-  /** Whether it has answered others since: what got no answer waits for something else. */
+  /** Returns whether the node has responded to any request since the given time. */
   hasAnsweredSince(momentMs: number): boolean {
     return this.#answeredMs > momentMs;
   }
@@ -41,14 +44,20 @@ export class PooledNode {
     return this.#downUntilMs;
   }
 
-  /** Something that was sent at `sentMs` has an answer with this status. */
+  /**
+   * Records a response to a request sent at `sentMs`. A 5xx other than 504 does not count as
+   * healthy.
+   */
   heard(status: number, sentMs: number, isWait: boolean): void {
     if (status >= 500 && status !== 504) return;
     const nowMs = performance.now();
     this.answered(nowMs - sentMs, nowMs, isWait);
   }
 
-  /** `isWait`: what it took was no matter of its speed. */
+  /**
+   * Marks the node as healthy and records its latency, unless the request was a long poll
+   * (`isWait`).
+   */
   answered(durationMs: number, nowMs: number, isWait = false): void {
     this.#failures = 0;
     this.#downUntilMs = 0;
@@ -60,14 +69,14 @@ export class PooledNode {
       : this.latencyMs + weight * (durationMs - this.latencyMs);
   }
 
-  /** `waitMs`: how long it asked to be left alone. */
+  /** Marks the node as down for a backoff period, and for at least `waitMs`. */
   failed(nowMs: number, waitMs = 0): void {
     const downMs = Math.min(DOWN_MS_MAX, DOWN_MS_MIN * 2 ** this.#failures++);
     this.#downUntilMs = nowMs + Math.max(waitMs, downMs * (0.5 + Math.random() / 2));
   }
 }
 
-/** `http://host:port` of what a caller or a node calls an address. Throws TypeError. */
+/** Normalizes a URL or `host:port` to a base URL. Throws `TypeError`. */
 export function baseUrl(address: string): string {
   let url: URL;
   try {
@@ -82,19 +91,19 @@ export function baseUrl(address: string): string {
 }
 
 export class NodePool {
-  /** "http:" or "https:", of all nodes: they tell each other's addresses without. */
+  /** Scheme of all nodes, `http:` or `https:`. The cluster map lists addresses without a scheme. */
   readonly #scheme: string;
   readonly #nodes = new Map<string, PooledNode>();
   readonly #seeds: readonly PooledNode[];
   #members: readonly PooledNode[] = [];
   #clusterId = "";
   /**
-   * Seeds that lead into the cluster under another address than its members have: a tunnel, a forwarded port,
-   * a load balancer. They may be the only way in.
+   * Seeds that reach the cluster at an address that is not a member's, such as a tunnel, a
+   * forwarded port or a load balancer. They may be the only route to the cluster.
    */
   #entrances: readonly PooledNode[] = [];
 
-  /** @param seeds addresses to begin with; kept as a last resort */
+  /** @param seeds Initial addresses, which are kept as a fallback. */
   constructor(seeds: readonly string[] = []) {
     if (seeds.length === 0) throw new TypeError("Cannot connect: no address is given");
     const urls = [...new Set(seeds.map(baseUrl))];
@@ -105,19 +114,19 @@ export class NodePool {
     this.#seeds = urls.map((url) => this.at(url));
   }
 
-  /** The base URL of an address that a node named: its host and port, by the scheme of the seeds. */
+  /** Returns the base URL for an address that a node reported, using the scheme of the seeds. */
   urlOf(address: string): string {
     return `${this.#scheme}//${address.replace(/^https?:\/\//, "").replace(/\/$/, "")}`;
   }
 
-  /** The node at a base URL, known or new. */
+  /** Returns the node with this base URL, and creates it if needed. */
   at(url: string): PooledNode {
     let node = this.#nodes.get(url);
     if (node === undefined) this.#nodes.set(url, node = new PooledNode(url));
     return node;
   }
 
-  /** Forgets nodes that are neither members of the cluster nor seeds. */
+  /** Replaces the member list, and drops nodes that are neither members nor seeds. */
   setMembers(members: readonly Member[], clusterId = ""): void {
     this.#members = members.map(({ url }) => this.at(url));
     this.#clusterId = clusterId;
@@ -126,7 +135,7 @@ export class NodePool {
     for (const [url, node] of this.#nodes) if (!kept.has(node)) this.#nodes.delete(url);
   }
 
-  /** The node has told the map of this cluster; undefined: it did not answer. */
+  /** Records the cluster ID that a node reported, or undefined if it did not respond. */
   noteCluster(node: PooledNode, clusterId: string | undefined): void {
     node.clusterId = clusterId;
     this.#findEntrances();
@@ -139,21 +148,26 @@ export class NodePool {
   }
 
   /**
-   * Members that were not heard yet: they may be out of reach from here, and another node may answer at
-   * their address: to be asked for the map. None where the members' own addresses were given.
+   * Returns the members to probe before use: their advertised address may be unreachable from here,
+   * or may belong to a different cluster. The list is empty if the client connected to members
+   * directly.
    */
   unproven(): readonly PooledNode[] {
     if (this.#entrances.length === 0) return [];
     return this.#members.filter(({ clusterId }) => clusterId !== this.#clusterId);
   }
 
-  /** Whether to ask the node: it did not fail lately, and is known to be reached where there is an entrance. */
+  /**
+   * Returns whether the node is up and, if the client connected through a proxy address, verified.
+   */
   isUsable(node: PooledNode, nowMs: number): boolean {
     return node.isUp(nowMs) &&
       (this.#entrances.length === 0 || node.clusterId === this.#clusterId);
   }
 
-  /** Where to ask for the map, best first: members that answer, seeds, then those that did not lately. */
+  /**
+   * Returns the nodes to query for the map: members by latency, then seeds, with failed nodes last.
+   */
   candidates(nowMs: number): readonly PooledNode[] {
     const members = this.#members.toSorted((a, b) => a.latencyMs - b.latencyMs);
     const all = [...new Set([...members, ...this.#seeds])];
@@ -161,8 +175,9 @@ export class NodePool {
   }
 
   /**
-   * The node of `preferred` (all members if there are none, entrances if no member can be reached) to ask:
-   * nearest first, none of `tried` while there are others, and one that failed lately only if all did.
+   * Returns the usable node with the lowest latency that is not in `tried`, looking first in
+   * `preferred`, then among all members, then among proxy addresses. Falls back to nodes in
+   * `tried`, and finally to the node whose backoff ends first.
    */
   nearest(
     preferred: readonly PooledNode[],
@@ -188,7 +203,7 @@ export class NodePool {
     return usable.reduce((best, node) => node.latencyMs < best.latencyMs ? node : best);
   }
 
-  /** The nearest of the nodes that have answered, for what is sent once; any if none has. */
+  /** Chooses a node for a request that cannot be retried. Prefers one that has responded before. */
   surest(nowMs: number, tried: ReadonlySet<PooledNode>): PooledNode {
     const answering = this.candidates(nowMs).filter((node) =>
       node.latencyMs > 0 && this.isUsable(node, nowMs) && !tried.has(node)

@@ -1,9 +1,12 @@
-// One listener to each signal of the caller, however many calls wait for it: Node takes more than ten for a leak, and
-// warns.
+// Shares one `abort` listener among all calls that use a signal. Node prints a leak warning for
+// more than ten listeners.
 
 const waiting = new WeakMap<AbortSignal, Set<() => void>>();
 
-/** Calls back once when `signal` is aborted, which it is not yet; returns what takes that back. */
+/**
+ * Calls `callback` when `signal` aborts, and returns a function that unregisters it. The signal
+ * must not be aborted yet.
+ */
 export function onAbort(signal: AbortSignal, callback: () => void): () => void {
   let callbacks = waiting.get(signal);
   if (callbacks === undefined) {

@@ -1,14 +1,18 @@
-// One request to a node that stays open for many lines of calls. Is used for calls only after the node has answered it: a
-// proxy may hold it back until it ends, which it does not.
+// Long-lived duplex `POST /calls` stream that multiplexes batches to one node. It carries calls
+// only after the node has responded, because a buffering proxy would hold the request until it
+// ends.
 
 import { type Carried, LineReader, type LineReceiver } from "./call_lines.ts";
 import { StreamedPost } from "./streamed_post.ts";
 
-/** How long a node has to answer its opening. */
+/** Time limit for the node's first response. */
 const OPENING_MS_MAX = 5000;
-/** A proxy or NAT may have dropped a connection that was idle for longer. */
+/**
+ * Idle time after which the stream is replaced, since a proxy or NAT may have dropped the
+ * connection.
+ */
 const IDLE_MS_MAX = 10_000;
-/** A node that has said nothing for this long though it was asked is beyond reach on this connection. */
+/** A timeout closes the stream if nothing has been received for this long. */
 const SILENCE_MS_MAX = 2000;
 
 interface SentLine {
@@ -20,18 +24,18 @@ export class OpenRequest {
   readonly #post: StreamedPost;
   readonly #url: string;
   readonly #lines = new Map<number, SentLine>();
-  /** What waits until the node has taken in what was written: by number. */
+  /** Batches that wait for the socket to drain, by batch number. */
   readonly #unwritten = new Map<number, string>();
   #lastLine = 0;
   #isFull = false;
   #isRetired = false;
   #isOver = false;
-  /** The node has answered: lines can go. */
+  /** Whether the node has responded, so that batches can be sent. */
   wasReady = false;
-  /** When something was last sent to an idle node, or came from it. */
+  /** Time at which data last arrived, or a batch was sent on the idle stream. */
   #aliveMs: number;
 
-  /** Throws if no header can hold `authorization`. */
+  /** Opens the stream. Throws if `authorization` is not a valid header value. */
   constructor(url: string, authorization: string | undefined, nowMs: number) {
     this.#url = url;
     this.#aliveMs = nowMs;
@@ -50,14 +54,14 @@ export class OpenRequest {
     return this.wasReady && !this.#isOver;
   }
 
-  /** Whether it may still be used, or become so. */
+  /** Returns whether the stream is usable or may still become usable. */
   isAlive(nowMs: number): boolean {
     const quietMs = nowMs - this.#aliveMs;
     if (!this.wasReady) return !this.#isOver && quietMs <= OPENING_MS_MAX;
     return !this.#isOver && (this.#lines.size > 0 || quietMs <= IDLE_MS_MAX);
   }
 
-  /** It ends once its lines are answered. */
+  /** Closes the stream once its pending batches have finished. */
   retire(): void {
     this.#isRetired = true;
     if (this.#lines.size === 0) this.#end();
@@ -75,7 +79,7 @@ export class OpenRequest {
     return { abandon: (isLate) => this.#abandon(number, isLate) };
   }
 
-  /** Writes what waits, as far as the node takes it. */
+  /** Writes queued batches until the socket signals backpressure. */
   #writeOn(isFull = false): void {
     this.#isFull = isFull;
     for (const [number, text] of this.#unwritten) {
@@ -110,7 +114,10 @@ export class OpenRequest {
     line.receiver.answered(answers, text);
   }
 
-  /** What was sent and has no answer may have arrived. */
+  /**
+   * Closes the stream and fails its pending batches, which may have been applied (invariant:
+   * lost-stream-is-unknown).
+   */
   #end(error: Error = new Error(`${this.#url} ended the connection`)): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -121,7 +128,7 @@ export class OpenRequest {
     for (const { receiver } of lines) receiver.lost(error);
   }
 
-  /** Resolves when the connection is closed. */
+  /** Closes the stream, and resolves when the socket is closed. */
   close(): Promise<void> {
     this.#end();
     return this.#post.closed;

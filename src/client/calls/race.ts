@@ -1,12 +1,12 @@
-// Asks several nodes for the same thing, each a while after the one before or as soon as that failed, and
-// takes the first answer. For what may be done twice: reads.
+// Hedged requests. Sends a request to each candidate in turn, after a delay or as soon as the
+// previous one fails, and uses the first response. Only safe for reads.
 
 import type { Alarms } from "./alarms.ts";
 import { onAbort } from "./on_abort.ts";
 
 /**
- * The first result of `ask(candidate, signal)`. The others' signals are aborted then, and all of them when
- * `signal` is. Rejects with the last failure once every candidate has failed.
+ * Returns the first successful result of `ask(candidate, signal)` and aborts the other requests.
+ * Aborting `signal` aborts all of them. Rejects with the last error if every candidate fails.
  */
 export function firstAnswer<Candidate, Answer>(
   candidates: readonly Candidate[],

@@ -1,16 +1,16 @@
-// The client's copy of the cluster's map: which partition a key belongs to and who leads it. Goes by the
-// newest epoch it was shown, and never back. What it gets wrong, the cluster corrects with 421.
+// Client-side routing table: maps keys to partitions, and partitions to replicas and leaders. Its
+// epoch never decreases. A stale entry is harmless, because the node responds with a 421 redirect.
 
 import { Level } from "../../base/levels.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
 import type { NodePool, PooledNode } from "./node_pool.ts";
 import type { Member } from "../types.ts";
 
-/** What `GET /cluster` says, as far as the client looks. */
+/** Fields of `GET /cluster` that routing uses. */
 export interface ClusterDocument {
   readonly clusterId: string;
   readonly epoch: number;
-  /** Absent in clusters of the first release. */
+  /** Feature level. The first release omits it. */
   readonly featureLevel?: { readonly level: number };
   readonly members: readonly { nodeId: string; name: string; http: string }[];
   readonly routing: readonly {
@@ -21,7 +21,7 @@ export interface ClusterDocument {
   }[];
 }
 
-/** Stands for "some partition" until a map says more. */
+/** Placeholder partition that is used until the first map arrives. */
 export const UNKNOWN_PARTITION = 0;
 
 interface NodeOfSlots {
@@ -52,17 +52,17 @@ export class Routing {
     return this.#members;
   }
 
-  /** Whether every node takes calls that travel together, and quick fingerprints; from then on that stays so. */
+  /** Whether every node supports batched calls and quick fingerprints. Once true, it stays true. */
   get takesCalls(): boolean {
     return this.#level >= Level.Calls;
   }
 
-  /** Every data partition, ascending. */
+  /** IDs of all data partitions, in ascending order. */
   get partitions(): number[] {
     return [...this.#places.keys()];
   }
 
-  /** {@linkcode UNKNOWN_PARTITION} before the first map. */
+  /** Returns the key's partition, or {@linkcode UNKNOWN_PARTITION} before the first map. */
   partitionOf(latin1: string): number {
     return this.#partitionOfSlot[slotOf(latin1)];
   }
@@ -75,15 +75,15 @@ export class Routing {
     return (this.#places.get(partition) ?? NOBODY).leader;
   }
 
-  /** An answer said so; undefined: the one we took for the leader is none. */
+  /** Records a partition's leader, or forgets it if `leader` is undefined. */
   setLeader(partition: number, leader: PooledNode | undefined): void {
     const place = this.#places.get(partition);
     if (place !== undefined) place.leader = leader;
   }
 
   /**
-   * Goes over to `document` unless it is older. A view of the same epoch only adds leaders that are
-   * missing. Returns whether the map changed. Throws TypeError for another cluster's.
+   * Adopts `document` if its epoch is newer, and returns whether it did. Otherwise only fills in
+   * unknown leaders. Throws `TypeError` if the map belongs to another cluster.
    */
   adopt(document: ClusterDocument): boolean {
     if (document.members.length === 0 || document.routing.length === 0) return false;

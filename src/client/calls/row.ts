@@ -1,10 +1,9 @@
-// Things in the order in which they came, each of which may leave at any time. A Set would do: but one whose members come
-// and go all the time makes a new table again and again, and each keeps alive, until the whole heap is collected, what
-// stood in it then.
+// Intrusive doubly linked list with O(1) removal. A `Set` with high churn keeps reallocating its
+// table, and each old table retains its members until the next major garbage collection.
 
-/** Something that can stand in a {@linkcode Row}; in one at a time. */
+/** Node of a {@linkcode Row}. It can be in only one list at a time. */
 export abstract class Standing {
-  /** Undefined: it stands in none. */
+  /** Previous node, or undefined if this node is not in a list. */
   before: Standing | undefined = undefined;
   after: Standing | undefined = undefined;
 }
@@ -12,7 +11,7 @@ export abstract class Standing {
 class End extends Standing {}
 
 export class Row<T extends Standing> {
-  /** Before the first and after the last. */
+  /** Sentinel that precedes the first node and follows the last. */
   readonly #end = new End();
 
   constructor() {
@@ -32,7 +31,7 @@ export class Row<T extends Standing> {
     before.after = end.before = one;
   }
 
-  /** Returns whether it stood here. */
+  /** Removes the node, and returns whether it was linked. */
   remove(one: T): boolean {
     const { before, after } = one;
     if (before === undefined || after === undefined) return false;
@@ -42,7 +41,7 @@ export class Row<T extends Standing> {
     return true;
   }
 
-  /** All of them now. */
+  /** Returns the current nodes as a new array. */
   all(): T[] {
     const all: T[] = [];
     for (let one = this.#end.after; one !== this.#end; one = one!.after) all.push(one as T);

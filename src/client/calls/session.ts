@@ -1,17 +1,20 @@
-// The client's session: numbers its writes, so that the cluster can tell a retry from a new write, and says
-// per partition up to where outcomes have been received and may be forgotten. Must never acknowledge a
-// sequence whose call may still be retried. Source: Raft dissertation §6.3; src/http/API.md, Pontoon-Session.
+// Client session for exactly-once writes (Raft dissertation §6.3; `Pontoon-Session` in
+// `src/http/API.md`).
+//
+// Each write gets a sequence number, by which the cluster recognizes a retry. Each attempt also
+// acknowledges the sequence number up to which the cluster may discard cached results. Invariant: a
+// sequence number is never acknowledged while its call may still be retried.
 
 import type { Alarms } from "./alarms.ts";
 import { Row, Standing } from "./row.ts";
 
 /**
- * How far a partition's newest sequence may be ahead of its oldest open one: the outcomes that the
- * cluster has to remember for one client.
+ * Maximum distance between a new sequence number and the oldest open one in its partition. It
+ * bounds the results that the cluster caches for one client.
  */
 export const SESSION_WINDOW = 8192;
 
-/** A write that is under way in one partition. */
+/** A write in flight in one partition. */
 class OpenWrite extends Standing {
   readonly sequence: number;
   readonly partition: number;
@@ -23,10 +26,13 @@ class OpenWrite extends Standing {
   }
 }
 
-/** The place of a write in the session: under one sequence in each partition that it may change. */
+/**
+ * A write's registration in the session: one entry per partition, all with the same sequence
+ * number.
+ */
 export type Ticket = readonly OpenWrite[];
 
-/** *Invariant:* ascending, because sequences are handed out in order. */
+/** Open writes of a partition. They are sorted, because sequence numbers are assigned in order. */
 type Open = Row<OpenWrite>;
 
 export class Session {
@@ -34,16 +40,16 @@ export class Session {
   readonly #alarms: Alarms;
   readonly #open = new Map<number, Open>();
   #lastSequence = 0;
-  /** Those who wait for a partition's window to move. */
+  /** Callbacks that wait for a partition's window to advance. */
   readonly #waiting = new Map<number, Set<() => void>>();
 
-  /** @param id 32 lower-case hex digits, never used before */
+  /** @param id Unique session ID of 32 lowercase hex digits. */
   constructor(id: string, alarms: Alarms) {
     this.#id = id;
     this.#alarms = alarms;
   }
 
-  /** A new place for a write; undefined while the window of one of its partitions is used up. */
+  /** Assigns the next sequence number. Returns undefined if the window of any partition is full. */
   tryOpen(...partitions: readonly number[]): Ticket | undefined {
     const sequence = this.#lastSequence + 1;
     for (const partition of partitions) {
@@ -58,7 +64,7 @@ export class Session {
     });
   }
 
-  /** Resolves when `tryOpen` may succeed, or at the deadline. */
+  /** Resolves when `tryOpen` is worth retrying, or at the deadline. */
   whenMoved(partitions: readonly number[], deadlineMs: number): Promise<void> {
     return new Promise((resolve) => {
       const end = () => {
@@ -74,7 +80,7 @@ export class Session {
     });
   }
 
-  /** The call is over: its outcome is known, or given up for good. */
+  /** Marks a write as finished. It will not be retried, so it can be acknowledged. */
   close(ticket: Ticket): void {
     for (const write of ticket) {
       const { partition } = write;
@@ -90,7 +96,10 @@ export class Session {
     return this.#id;
   }
 
-  /** Of one attempt: its sequence, and up to which one all outcomes are known in each of its partitions. */
+  /**
+   * Returns the write's sequence number, and the number up to which all writes in its partitions
+   * have finished.
+   */
   place(ticket: Ticket): readonly [sequence: number, acknowledged: number] {
     const [{ sequence }] = ticket;
     let acknowledged = sequence;
@@ -100,7 +109,7 @@ export class Session {
     return [sequence, acknowledged - 1];
   }
 
-  /** The header of one attempt. `isQuick`: the cluster knows quick fingerprints. */
+  /** Returns the `Pontoon-Session` header for an attempt. `isQuick` selects quick fingerprints. */
   header(ticket: Ticket, isQuick: boolean): string {
     const [sequence, acknowledged] = this.place(ticket);
     const scope = ticket.length > 1 ? ";scope=all" : "";
@@ -114,7 +123,7 @@ export class Session {
   }
 }
 
-/** 32 hex digits at random. */
+/** Returns 32 random hex digits. */
 export function randomId(): string {
   const bytes = crypto.getRandomValues(new Uint8Array(16));
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");

@@ -1,15 +1,15 @@
-// A POST that sends and receives at the same time, on a connection of its own. By the runtime's sockets: its node:http
-// takes twice the processor time, and `fetch` can't do both at once everywhere. Owns the HTTP around the two bodies, and
-// takes no other answer than a node gives here: status 200, and a body in chunks (RFC 9112, 7.1).
+// Minimal full-duplex HTTP/1.1 client for one POST on a dedicated socket. `node:http` takes twice
+// the CPU time, and `fetch` is not full-duplex in every runtime. It accepts only the response that
+// a node sends: status 200 with chunked encoding (RFC 9112 §7.1).
 
 import { bytesOfLatin1 } from "../forms/base64.ts";
 
-/** What is used of node:net and node:tls. */
+/** Subset of the `node:net` and `node:tls` socket API that is used here. */
 interface Socket {
   ref(): void;
   unref(): void;
   setNoDelay(): void;
-  /** False: what follows waits in memory until `drain`. */
+  /** Returns false if further writes are buffered until `drain`. */
   write(bytes: Uint8Array): boolean;
   destroy(): void;
   on(event: string, listener: (value: never) => void): void;
@@ -19,7 +19,7 @@ interface SocketModule {
   connect(options: Record<string, unknown>): Socket;
 }
 
-/** Longest line of a head, or before a chunk. */
+/** Maximum length of a header line or a chunk-size line. */
 const LINE_LENGTH_MAX = 16 * 1024;
 const CR = 0x0d;
 const LF = 0x0a;
@@ -32,7 +32,7 @@ function builtin(name: "net" | "tls"): SocketModule | undefined {
   return process?.getBuiltinModule?.(name);
 }
 
-/** Whether the runtime has sockets. */
+/** Returns whether the runtime provides sockets. */
 export function canStream(): boolean {
   return builtin("net") !== undefined;
 }
@@ -40,7 +40,7 @@ export function canStream(): boolean {
 function connectTo({ protocol, hostname, port }: URL): Socket {
   const host = hostname.replace(/^\[|\]$/g, "");
   if (protocol === "http:") return builtin("net")!.connect({ host, port: Number(port || 80) });
-  // Addresses are no names that a certificate is chosen by.
+  // SNI does not allow IP addresses.
   const isAddress = host.includes(":") || /^[\d.]+$/.test(host);
   const named = isAddress ? {} : { servername: host };
   return builtin("tls")!.connect({ host, port: Number(port || 443), ...named });
@@ -48,7 +48,7 @@ function connectTo({ protocol, hostname, port }: URL): Socket {
 
 function headOf({ host, pathname }: URL, authorization: string | undefined): Uint8Array {
   const headers = new Headers({ host, "content-type": "application/json" });
-  // Throws TypeError for what no header can hold.
+  // `Headers` throws `TypeError` for an invalid value, which prevents header injection.
   if (authorization !== undefined) headers.set("authorization", authorization);
   const lines = Array.from(headers, ([name, value]) => `${name}: ${value}\r\n`);
   return bytesOfLatin1(
@@ -56,7 +56,10 @@ function headOf({ host, pathname }: URL, authorization: string | undefined): Uin
   );
 }
 
-/** One piece of memory, and so one write: its length comes first, and is known last. */
+/**
+ * Encodes an HTTP chunk in one buffer, so that it takes one write. The size is filled in
+ * afterwards.
+ */
 function chunkOf(text: string): Uint8Array {
   const bytes = encoder.encode(`00000000\r\n${text}\r\n`);
   const length = (bytes.length - 12).toString(16).padStart(8, "0");
@@ -65,28 +68,31 @@ function chunkOf(text: string): Uint8Array {
 }
 
 export interface PostEvents {
-  /** A piece of the answer's body. May throw: the connection ends then. */
+  /** Delivers part of the response body. An exception is passed to `ended`. */
   received(bytes: Uint8Array): void;
-  /** The node takes more again, after `write` has said no. */
+  /** Reports that the socket accepts data again after `write` returned false. */
   drained(): void;
-  /** The answer is over, was none to a streamed request, or the connection is lost. */
+  /** Reports that the response has ended or is invalid, or that the connection was lost. */
   ended(error?: Error): void;
 }
 
 export class StreamedPost {
-  /** Resolves when the connection is closed. */
+  /** Promise that resolves when the socket is closed. */
   readonly closed: Promise<void>;
   readonly #socket: Socket;
   readonly #events: PostEvents;
-  /** What has come of a line of the head, or of the one before a chunk. */
+  /** Received part of the current header line or chunk-size line. */
   #line = "";
   #isOk = false;
   #isChunked = false;
   #isBody = false;
-  /** Bytes of the chunk that are still to come. */
+  /** Bytes remaining in the current chunk. */
   #left = 0;
 
-  /** Throws TypeError if no header can hold `authorization`. */
+  /**
+   * Connects and sends the headers. Throws `TypeError` if `authorization` is not a valid header
+   * value.
+   */
   constructor(target: string, authorization: string | undefined, events: PostEvents) {
     const url = new URL(target);
     const head = headOf(url, authorization);
@@ -108,17 +114,17 @@ export class StreamedPost {
     socket.write(head);
   }
 
-  /** False: what is written next waits in memory until `drained`. */
+  /** Writes one chunk. Returns false if further writes are buffered until `drained`. */
   write(text: string): boolean {
     return this.#socket.write(chunkOf(text));
   }
 
-  /** Something is waited for: the program goes on until it is there. */
+  /** Makes the socket keep the process alive, while a response is pending. */
   wake(): void {
     this.#socket.ref();
   }
 
-  /** Nothing is: a program that is done ends, though this is open. */
+  /** Lets the process exit although the socket is open. */
   rest(): void {
     this.#socket.unref();
   }
@@ -159,7 +165,7 @@ export class StreamedPost {
   }
 
   #beginChunk(line: string): void {
-    // What ends the previous one.
+    // Skip the CRLF that ends the previous chunk.
     if (line === "") return;
     if (!/^[\da-f]{1,8}\s*(?:;|$)/i.test(line)) throw new Error("no chunk");
     this.#left = Number.parseInt(line, 16);

@@ -2,12 +2,12 @@
 // failure that does not prove it counts as sent.
 
 const UNREACHED_CALLS: ReadonlySet<unknown> = new Set(["connect", "getaddrinfo"]);
-/** The messages of Node and Deno for a port to which they refuse to connect. */
+/** Error messages of Node and Deno for a port that `fetch` blocks. */
 const UNREACHED_WORDS = /bad port|port \d+ are blocked/;
 /** Deno's message for a failed connection, which may be that of a resend; see `withoutResends`. */
 const DENO_CONNECT_FAILED = /client error \(Connect\)/;
 
-/** It was given up before it left this program. */
+/** Error for a request that failed before it left this process. */
 export class NeverSent extends Error {
   override readonly name = "NeverSent";
 
@@ -16,11 +16,11 @@ export class NeverSent extends Error {
   }
 }
 
-/** Whether `error`, from fetch, or one of its causes says so. */
+/** Returns whether `error`, or one of its causes, proves that the request was never sent. */
 export function wasNeverSent(error: unknown): boolean {
   if (!(error instanceof Error)) return false;
   if (error instanceof NeverSent) return true;
-  // Node tries every address of a name.
+  // Node tries every address of a host name and reports all failures.
   if (error instanceof AggregateError) return error.errors.every(wasNeverSent);
   const { syscall, code } = error as { syscall?: unknown; code?: unknown };
   return UNREACHED_CALLS.has(syscall) || code === "UND_ERR_CONNECT_TIMEOUT" ||
@@ -48,7 +48,7 @@ export function withoutResends(fetcher: typeof fetch): typeof fetch {
   };
 }
 
-/** Why there was no answer, in the words of the innermost cause: `fetch failed` says nothing. */
+/** Returns the message of the innermost cause, since `fetch failed` alone is not informative. */
 export function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   return error.cause instanceof Error ? reasonOf(error.cause) : error.message || error.name;

@@ -1,26 +1,27 @@
-// What an answer means for the call: decided, or where and when to try again, or refused for good. Pure.
-// Source: src/http/API.md, Problems; RULES 13 and 14.
+// Retry policy: classifies a response as definitive, a redirect, retryable or a permanent error
+// (invariants: 503-means-not-applied, outcome-per-call). The error codes are listed in
+// `src/http/API.md`.
 
 import { PontoonError } from "../error.ts";
 
-/** An answer, its body read. */
+/** A response whose body has been read. */
 export interface Answer {
   readonly status: number;
   readonly text: string;
-  /** What `text` says. Throws SyntaxError if that is no JSON. */
+  /** Parsed body. Reading it throws `SyntaxError` if `text` is not JSON. */
   readonly document: unknown;
-  /** The log index that it shows; 0 if it tells none. */
+  /** Applied index that the response reflects, or 0 if it has none. */
   readonly applied: number;
-  /** How long the node wants to be left alone; 0 if it does not say. */
+  /** Delay requested by `Retry-After`, or 0 if there is none. */
   readonly retryAfterMs: number;
 }
 
-/** What to do with an answer. */
+/** Retry decision for a response. */
 export type Verdict =
   | { readonly kind: "decided" }
-  /** Never mind asking again. */
+  /** Permanent error: do not retry. */
   | { readonly kind: "refused"; readonly error: PontoonError }
-  /** Ask `leader`. */
+  /** Redirect: retry at `leader`. */
   | {
     readonly kind: "elsewhere";
     readonly leader: string;
@@ -30,18 +31,20 @@ export type Verdict =
   | {
     readonly kind: "retry";
     /**
-     * `same`: this node will do, after `waitMs`. `other`: it does not lead, or not for long. `faulty`:
-     * its handling failed, which may well repeat.
+     * Where to retry:
+     * - `same`: at this node, after `waitMs`.
+     * - `other`: at another node, because this one cannot serve the partition now.
+     * - `faulty`: at another node, after an internal error that is likely to repeat.
      */
     readonly where: "same" | "other" | "faulty";
-    /** At least this long. */
+    /** Minimum delay before the retry, before jitter. */
     readonly waitMs: number;
     readonly error: PontoonError;
   };
 
 const DECIDED: Verdict = { kind: "decided" };
 
-/** Codes after which another node may well do better. */
+/** Error codes for which another node may succeed. */
 const ELSEWHERE_CODES: ReadonlySet<string> = new Set([
   "no-leader",
   "not-leader",
@@ -50,7 +53,9 @@ const ELSEWHERE_CODES: ReadonlySet<string> = new Set([
   "timeout",
 ]);
 
-/** The problem document of an answer; what is none counts as one without members. */
+/**
+ * Returns the problem details of a response, or an empty object if the body is not a JSON object.
+ */
 function problemOf(answer: Answer): Record<string, unknown> {
   try {
     const { document } = answer;
@@ -58,18 +63,21 @@ function problemOf(answer: Answer): Record<string, unknown> {
       return document as Record<string, unknown>;
     }
   } catch {
-    // A proxy's page, say.
+    // The body is not JSON. It may be a proxy's error page.
   }
   return {};
 }
 
-/** An answer that is an error as one to throw. */
+/**
+ * Converts an error response to a `PontoonError`. `write` is whether the request can have an
+ * effect.
+ */
 export function errorOf(answer: Answer, write: boolean): PontoonError {
   const problem = problemOf(answer);
   const { status } = answer;
   const code = typeof problem.code === "string" ? problem.code : "unexpected-answer";
   const detail = typeof problem.detail === "string" ? problem.detail : answer.text.slice(0, 200);
-  // What no node of Pontoon said proves nothing about a write.
+  // A response that is not from Pontoon, or a discarded result, proves nothing about the write.
   const silent = code === "unexpected-answer" || code === "idempotency-stale";
   // A session sequence is never reused, so the request that the node remembers may be this write.
   const isRemembered = code === "idempotency-key-reused";
@@ -83,12 +91,12 @@ export function errorOf(answer: Answer, write: boolean): PontoonError {
   });
 }
 
-/** Whether 404 is about the key, not about the route. */
+/** Returns whether the response is a 404 for a missing key, as opposed to an unknown route. */
 function isAbsence(answer: Answer): boolean {
   return answer.status === 404 && problemOf(answer).code === "not-found";
 }
 
-/** @param write whether the request could have had an effect */
+/** Classifies a response. `write` is whether the request can have an effect. */
 export function verdictOf(answer: Answer, write: boolean): Verdict {
   const { status } = answer;
   if (status >= 200 && status < 300) return DECIDED;

@@ -1,10 +1,10 @@
-// A number that many count on. It is an ordinary key: HTTP, the command line and clients of Redis see the same one.
+// Distributed counter. It is an ordinary key, so HTTP, CLI and Redis clients see the same value.
 
 import type { Kv } from "../client.ts";
 import type { Key } from "../forms/key.ts";
 import type { CallOptions } from "../types.ts";
 
-/** See {@linkcode Kv.counter}. */
+/** A distributed counter. See {@linkcode Kv.counter}. */
 export class Counter {
   readonly key: Key;
   readonly #kv: Kv;
@@ -14,20 +14,20 @@ export class Counter {
     this.key = key;
   }
 
-  /** Adds, once however often it is retried, and answers the sum. */
+  /** Adds `amount`, exactly once despite retries, and returns the new value. */
   async add(amount: number | bigint = 1, options: CallOptions = {}): Promise<bigint> {
     const result = await this.#kv.increment(this.key, amount, options);
-    // There is no condition that could fail.
+    // The increment is unconditional, so a conflict is not expected.
     return result.ok ? result.value : this.value(options);
   }
 
-  /** The number; 0 before the first count. */
+  /** Returns the current value, or 0 if the key does not exist. */
   async value(options: CallOptions = {}): Promise<bigint> {
     const { value } = await this.#kv.get(this.key, { ...options, json: "text" });
     return BigInt(String(value ?? 0));
   }
 
-  /** Begins anew at 0. */
+  /** Resets the counter to 0 by deleting its key. */
   async reset(options: CallOptions = {}): Promise<void> {
     await this.#kv.delete(this.key, options);
   }

@@ -1,5 +1,7 @@
-// Keeps something that lives for a time: renews it until it is given up or lost. Owns the clock for that, which is this
-// machine's: what was renewed counts from the sending of the first attempt.
+// Keep-alive loop that renews a lease or a TTL until it is released or lost.
+//
+// Expiry is estimated on the local clock, from the time at which the last successful renewal was
+// first sent. The cluster starts the TTL later than that, so the estimate errs on the early side.
 
 import { TIMEOUT_MS_MAX } from "../calls/failures.ts";
 import { refuseMisnamed } from "../arguments.ts";
@@ -7,12 +9,12 @@ import { PontoonError } from "../error.ts";
 import { setLongTimer } from "../calls/long_timer.ts";
 import type { CallOptions } from "../types.ts";
 
-/** Renewals in a time to live: one may be lost, and the next still comes in time. */
+/** Number of renewals per TTL. If one is lost, the next still arrives in time. */
 const RENEWALS = 3;
 export const TTL_MS_DEFAULT = 10_000;
 const TTL_MS_MIN = 500;
 
-/** The time to live that was asked for, or the default. Throws TypeError or RangeError. */
+/** Returns the requested TTL or the default. Throws `TypeError` or `RangeError`. */
 export function checkedTtlMs(options: { readonly ttlMs?: number }): number {
   refuseMisnamed(options);
   const { ttlMs = TTL_MS_DEFAULT } = options;
@@ -20,9 +22,9 @@ export function checkedTtlMs(options: { readonly ttlMs?: number }): number {
   throw new RangeError(`ttlMs takes ${TTL_MS_MIN} or more: got ${ttlMs}`);
 }
 
-/** What is kept. */
+/** Resource that is kept alive. */
 export interface Kept {
-  /** False if it has ended. */
+  /** Renews the resource. Returns false if it no longer exists. */
   renew(options: CallOptions): Promise<boolean>;
   end(options: CallOptions): Promise<unknown>;
 }
@@ -32,13 +34,16 @@ export class Heartbeat {
   readonly #what: string;
   readonly #ttlMs: number;
   readonly #lost = new AbortController();
-  /** Both take their timer back. */
+  /** Functions that cancel the renewal timer and the expiry timer. */
   #stopRenewing = () => {};
   #stopExpiring = () => {};
   #left: Promise<void> | undefined;
   #hasEnded = false;
 
-  /** `sentMs`: when the first attempt at `kept` was sent, on the clock of performance.now(). */
+  /**
+   * @param sentMs Time at which the request that created `kept` was first sent
+   * (`performance.now()`).
+   */
   constructor(what: string, kept: Kept, ttlMs: number, sentMs: number) {
     this.#what = what;
     this.#kept = kept;
@@ -47,8 +52,8 @@ export class Heartbeat {
   }
 
   /**
-   * Aborts when it is lost or may be: a time to live after the last renewal that was answered had been sent, by this
-   * machine's clock.
+   * Signal that aborts when the resource is released or may be lost, which is at the latest one TTL
+   * after the last successful renewal was sent.
    */
   get signal(): AbortSignal {
     return this.#lost.signal;
@@ -57,7 +62,7 @@ export class Heartbeat {
   #renewed(sentMs: number): void {
     const leftMs = sentMs + this.#ttlMs - performance.now();
     const late = () => this.lose("it could not be renewed in time");
-    // A holder that comes too late must not take itself for one even for a moment.
+    // Abort synchronously, so that a late holder never believes that it still holds the resource.
     if (leftMs <= 0) return late();
     this.#stopExpiring();
     this.#stopExpiring = setLongTimer(late, leftMs);
@@ -68,7 +73,7 @@ export class Heartbeat {
     this.#stopRenewing = setLongTimer(() => this.#renew(), delayMs);
   }
 
-  /** A call may take as long as it lives, or as long as calls may take. */
+  /** Timeout of each call: the TTL, capped at the maximum call timeout. */
   get #timeoutMs(): number {
     return Math.min(this.#ttlMs, TIMEOUT_MS_MAX);
   }
@@ -84,7 +89,7 @@ export class Heartbeat {
       if (isThere) this.#renewed(sentMs);
       else this.lose("it had expired");
     } catch {
-      // Whether it was renewed is not known; the clock for it goes on.
+      // The renewal may have failed. Retry soon, and leave the expiry timer running.
       if (!this.signal.aborted && this.#left === undefined) {
         this.#renewAfter(this.#ttlMs / RENEWALS / 4);
       }
@@ -107,12 +112,12 @@ export class Heartbeat {
     this.#stopExpiring();
   }
 
-  /** Whether the cluster has confirmed the end that `leave` asked for. */
+  /** Whether the cluster has confirmed the release that `leave` requested. */
   get hasEnded(): boolean {
     return this.#hasEnded;
   }
 
-  /** Gives it up. Never rejects: it expires by itself. */
+  /** Releases the resource. Never rejects, because the resource expires if the release fails. */
   leave(): Promise<void> {
     return this.#left ??= this.#leave();
   }
@@ -123,13 +128,13 @@ export class Heartbeat {
       await this.#kept.end({ timeoutMs: this.#timeoutMs });
       this.#hasEnded = true;
     } catch {
-      // It expires.
+      // The TTL will remove the resource.
     }
     this.#lost.abort(new DOMException(`${this.#what} was given up`, "AbortError"));
   }
 }
 
-/** What is renewed until it is released; `await using` releases it. */
+/** A resource that is renewed in the background until it is released. `await using` releases it. */
 export class Renewable implements AsyncDisposable {
   readonly #heartbeat: Heartbeat;
 
@@ -137,12 +142,18 @@ export class Renewable implements AsyncDisposable {
     this.#heartbeat = heartbeat;
   }
 
-  /** Aborts when it is lost, or may be: as early as this machine's clock can tell. */
+  /**
+   * Signal that aborts when the resource is released, is lost, or may have expired by the local
+   * clock.
+   */
   get signal(): AbortSignal {
     return this.#heartbeat.signal;
   }
 
-  /** Gives it up; what others wait for, the next one has at once. Never rejects: it ends by itself. */
+  /**
+   * Releases the resource, so that the next waiter gets it immediately. Never rejects, because the
+   * resource expires if the release fails.
+   */
   release(): Promise<void> {
     return this.#heartbeat.leave();
   }

@@ -1,5 +1,6 @@
-// Locks and elections: the one in front of a waiting line holds the lock, or leads. Only the token protects a resource:
-// a holder that was paused may not know yet that it holds nothing any more.
+// Distributed locks and leader election. The head of a wait queue (`waiting_line.ts`) holds the
+// lock or is the leader. Only the fencing token protects a resource, because a paused holder may
+// not know yet that it has lost the lock.
 
 import { CallOutcome } from "../call_outcome.ts";
 import type { Caller } from "../calls/caller.ts";
@@ -21,7 +22,7 @@ import {
 } from "./waiting_line.ts";
 
 /**
- * A lock that is held.
+ * A held lock, or the leadership of an election.
  *
  * @example
  * ```ts ignore
@@ -31,16 +32,16 @@ import {
  */
 export class Lease extends Renewable {
   readonly name: string;
-  /** The key that stands for the lock while it is held. */
+  /** Key that represents the lock while it is held. */
   readonly key: string;
   /**
-   * Greater than that of each earlier holder. A resource that refuses lower tokens than the highest it has seen can't be
-   * harmed by a holder that was paused.
+   * Fencing token, which is greater than that of every earlier holder. A resource that rejects
+   * tokens below the highest that it has seen is safe from a paused holder.
    */
   readonly token: Revision;
   /**
-   * Compares the token where the cluster can: among the `if` of a transaction on keys with the lock's own tag, such as
-   * `{lock/report}state`, it has the transaction done only while the lock is held.
+   * Comparison that is true only while the lock is held. Add it to the `if` of a transaction to
+   * fence writes to keys with the lock's hash tag, such as `{lock/report}state`.
    */
   readonly guard: Compare;
 
@@ -53,7 +54,9 @@ export class Lease extends Renewable {
   }
 }
 
-/** Others have it. Tells so by its `code`, as a PontoonError would; its type is that of a wait that was too long. */
+/**
+ * Builds the error for a wait that timed out: a `TimeoutError` with the fields of a `PontoonError`.
+ */
 function takenError(kind: string, name: string, outcome: CallOutcome): DOMException {
   const error = new DOMException(`The ${kind} "${name}" is held by another one`, "TimeoutError");
   return Object.defineProperties(error, {
@@ -63,13 +66,19 @@ function takenError(kind: string, name: string, outcome: CallOutcome): DOMExcept
   });
 }
 
-/** Leaves the line after a failure. A place that could not be removed may still become the holder. */
+/**
+ * Leaves the wait queue after a failure. A waiter that could not be removed may still become the
+ * holder.
+ */
 async function leaveLine({ heartbeat }: LinePlace, outcome: CallOutcome): Promise<void> {
   await heartbeat.leave();
   if (!heartbeat.hasEnded) outcome.recordEffect();
 }
 
-/** Waits for its turn in the line, for days if it may, and leaves it if that can't be had. See {@linkcode Kv.lock}. */
+/**
+ * Joins the wait queue and waits to reach its head, rejoining if the entry is lost. Leaves the
+ * queue on failure. Implements {@linkcode Kv.lock} and {@linkcode Kv.elect}.
+ */
 export async function front(
   kv: Kv,
   caller: Caller,
@@ -103,7 +112,7 @@ export async function front(
   }
 }
 
-/** See {@linkcode Kv.tryLock}. */
+/** Implements {@linkcode Kv.tryLock}. */
 export async function tryLock(
   kv: Kv,
   name: string,
@@ -122,11 +131,11 @@ export async function tryLock(
   return undefined;
 }
 
-/** Who leads. */
+/** Leader of an election. */
 export interface Leader<T = unknown> {
-  /** What it gave to `elect`. */
+  /** Value that the leader passed to `elect`. */
   readonly value: T;
-  /** Greater than that of each earlier leader. */
+  /** Fencing token, which is greater than that of every earlier leader. */
   readonly token: Revision;
 }
 
@@ -134,7 +143,7 @@ function leaderOf<T>([first]: readonly Entry<T>[]): Leader<T> | undefined {
   return first && { value: first.value, token: first.createRevision };
 }
 
-/** See {@linkcode Kv.leader}. */
+/** Implements {@linkcode Kv.leader}. */
 export async function leader<T>(
   kv: Kv,
   name: string,
@@ -143,7 +152,7 @@ export async function leader<T>(
   return leaderOf(await lineOf<T>(kv, linePrefix("election", name), options));
 }
 
-/** See {@linkcode Kv.leaders}. */
+/** Implements {@linkcode Kv.leaders}. */
 export async function* leaders<T>(
   kv: Kv,
   name: string,
@@ -158,14 +167,14 @@ export async function* leaders<T>(
     yield now;
     let told = now?.token;
     for await (const event of watch) {
-      // Renewals change nothing.
+      // An update of an existing entry does not change the leader.
       if (event.type === "put" && event.createRevision !== event.revision) continue;
       now = await news();
       if (now?.token !== told) yield now;
       told = now?.token;
     }
   } catch (error) {
-    // It was told to end.
+    // An abort ends the iteration without an error.
     if (!signal?.aborted) throw error;
   } finally {
     watch.close();

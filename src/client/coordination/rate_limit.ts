@@ -1,4 +1,4 @@
-// Limits on how often something may happen, counted in the cluster, one round trip a question.
+// Distributed rate limiter with fixed or sliding windows. Each check is one transaction.
 
 import { keyMembers, latin1OfKey } from "../forms/key.ts";
 import type { Kv } from "../client.ts";
@@ -8,24 +8,26 @@ import type { CallOptions } from "../types.ts";
 import { linePrefix } from "../../base/lock_keys.ts";
 
 export interface RateLimitOptions extends CallOptions {
-  /** How often within a window. */
+  /** Maximum number of hits per window. */
   readonly limit: number;
   readonly windowMs: number;
   /**
-   * `fixed` (default): windows begin with the first hit after the last one; what is refused does not count. `sliding`: any
-   * stretch of this length, by the share of the last window that it covers; what is refused counts, too, and window
-   * borders go by the clients' clocks.
+   * Algorithm:
+   * - `fixed` (default): a window starts with the first hit after the previous window has ended.
+   *   Rejected hits do not count.
+   * - `sliding`: the previous window's count is weighted by its overlap with the last `windowMs`.
+   *   Rejected hits count, and window boundaries depend on the clients' clocks.
    */
   readonly window?: "fixed" | "sliding";
-  /** How much this counts for [1]. */
+  /** Number of hits that this call counts as. The default is 1. */
   readonly cost?: number;
 }
 
 export interface RateLimitResult {
   readonly allowed: boolean;
-  /** Hits that are left. */
+  /** Number of hits remaining in the window. */
   readonly remaining: number;
-  /** When it is worth to try again, in milliseconds; 0 if it was allowed. */
+  /** Suggested delay before a retry, or 0 if the hit was allowed. */
   readonly retryAfterMs: number;
 }
 
@@ -34,7 +36,9 @@ function countOf(result: TxnOperationResult | undefined): number | undefined {
   return result?.op === "get" ? Number(result.entry?.value ?? 0) : undefined;
 }
 
-/** Adds to a key, which lives for `ttlMs` from the first hit on. */
+/**
+ * Builds the operations that add `cost` to a counter, which expires `ttlMs` after its first hit.
+ */
 function hit(key: string, cost: number, ttlMs: number, max?: number): TxnOperation[] {
   const members = keyMembers(latin1OfKey(key));
   return [
@@ -43,7 +47,7 @@ function hit(key: string, cost: number, ttlMs: number, max?: number): TxnOperati
   ];
 }
 
-/** See {@linkcode Kv.rateLimit}. */
+/** Implements {@linkcode Kv.rateLimit}. */
 export async function rateLimit(
   kv: Kv,
   name: string,

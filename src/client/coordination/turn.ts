@@ -1,17 +1,20 @@
-// Has a node tell when the turn of a place in a line has come. It gives the place up if this client dies meanwhile
-// (RULES 99).
+// Long poll that waits for a waiter to reach the head of its queue. The node removes the waiter if
+// the client disconnects during the poll (invariant: waiter-ends-with-connection).
 
 import type { Caller } from "../calls/caller.ts";
 import { linePrefix } from "../../base/lock_keys.ts";
 import type { Revision } from "../types.ts";
 
-/** How long a node is asked to wait at a time. */
+/** Duration of one long poll. */
 const WAIT_MS = 10_000;
 
-/** `front`: its turn has come. `waiting`: not yet, ask again. `unable`: the cluster is too old to tell. */
+/**
+ * Result of a poll: `front` if the waiter is at the head, `waiting` if it must poll again, and
+ * `unable` if the cluster's feature level does not support long polls.
+ */
 export type TurnAnswer = "front" | "waiting" | "unable";
 
-/** Resolves once the turn of the place `token` has come, or after a while. */
+/** Waits for up to `WAIT_MS` until the waiter with this fencing token is at the head. */
 export async function askTurn(
   caller: Caller,
   kind: string,

@@ -1,6 +1,6 @@
-// A line of waiters on one name: each stands there as a key of its own that lives as long as it is renewed.
-// The one that came first is in front. All keys of a line are of one partition, whose revisions order them.
-// Locks and elections are made of it.
+// FIFO wait queue for locks and elections, following etcd's lock recipe. Each waiter is a leased
+// key under a common prefix. All keys are in one partition, so their creation revisions are totally
+// ordered, and the oldest key is the head.
 
 import { placePrefix } from "../../base/lock_keys.ts";
 import type { Kv } from "../client.ts";
@@ -13,7 +13,7 @@ import { checkedTtlMs, Heartbeat, type Kept } from "./heartbeat.ts";
 import { grantOf, keptLease } from "./key_lease.ts";
 import type { TurnAnswer } from "./turn.ts";
 
-/** Between two looks at the line, in clusters that can't keep a client waiting. */
+/** Polling interval for clusters without long polls, and the delay after a retryable error. */
 const LOOK_AGAIN_MS = 200;
 const GONE = "it had expired, or the connection on which it waited has ended";
 
@@ -22,11 +22,14 @@ function pause(): Promise<void> {
 }
 
 export interface LineOptions extends CallOptions {
-  /** How long a holder that has gone is waited for, in milliseconds [10000]. It is renewed all the while. */
+  /**
+   * TTL: how long a crashed holder blocks others. The default is 10,000 ms. It is renewed
+   * automatically.
+   */
   readonly ttlMs?: number;
 }
 
-/** Those in the line, the one in front first. */
+/** Returns the waiters in queue order, head first. */
 export async function lineOf<T>(
   kv: Kv,
   prefix: string,
@@ -38,10 +41,12 @@ export async function lineOf<T>(
   return entries.sort((a, b) => a.createRevision - b.createRevision);
 }
 
-/** What clusters answer that know no leases, or not yet. */
+/** Error codes with which a cluster that does not support leases rejects a grant. */
 const NO_LEASES: ReadonlySet<string> = new Set(["feature-level", "invalid-body"]);
 
-/** A place in such a cluster: a key with a time to live of its own. */
+/**
+ * Creates a waiter as a key with its own TTL, for clusters without leases. Returns its revision.
+ */
 async function keyWithTime(
   kv: Kv,
   key: string,
@@ -49,7 +54,8 @@ async function keyWithTime(
   ttlMs: number,
   { signal, timeoutMs }: CallOptions,
 ): Promise<Revision> {
-  // As a transaction: those have a revision of their own, while plain writes may share theirs.
+  // Use a transaction, which gets a unique revision. Plain writes in one log entry share a
+  // revision.
   const result = await kv.atomic().check({ key, revision: 0 }).set(key, value, { ttlMs })
     .commit({ signal, timeoutMs });
   if (!result.ok) throw new Error("Two places drew the same random name");
@@ -72,22 +78,25 @@ function keptKey(kv: Kv, key: string, ttlMs: number): Kept {
   };
 }
 
-/** A place in a line, kept until it is left or lost. */
+/** An entry in a wait queue, which is renewed until it is released or lost. */
 export interface LinePlace {
   readonly kv: Kv;
-  /** Of all keys in the line. */
+  /** Common prefix of the queue's keys. */
   readonly prefix: string;
   readonly key: string;
-  /** Grows from place to place: a later one has a greater token. */
+  /** Fencing token. A later waiter has a greater token. */
   readonly token: Revision;
-  /** Holds as long as the place does, for transactions on keys with the line's {tag}. */
+  /**
+   * Comparison that is true while the entry exists, for transactions on keys with the queue's hash
+   * tag.
+   */
   readonly guard: Compare;
-  /** The line was empty when it was taken. */
+  /** Whether the queue was empty when the waiter joined. */
   readonly isFirst: boolean;
   readonly heartbeat: Heartbeat;
 }
 
-/** Takes the last place. */
+/** Appends a waiter to the queue and starts renewing it. */
 export async function takePlace(
   kv: Kv,
   prefix: string,
@@ -111,7 +120,7 @@ export async function takePlace(
     const document = { if: [{ prefix, exists: false }], then, else: then };
     const { succeeded, revision } = await kv.txn(document, { signal, timeoutMs });
     const place = placePrefix(prefix, revision);
-    // A place whose key was deleted is lost.
+    // Renew only while the key exists, so that deleting the key revokes the lock.
     const guard = { prefix: place, exists: true };
     const heartbeat = beat(keptLease(kv, prefix, revision, [guard]));
     const key = place + suffix;
@@ -124,13 +133,13 @@ export async function takePlace(
       const heartbeat = beat(keptKey(kv, key, ttlMs));
       return { kv, prefix, key, token, guard: { key, exists: true }, isFirst: false, heartbeat };
     }
-    // It may stand there all the same, and would hold up the others until it expires.
+    // The entry may have been created, and would block the other waiters until it expires.
     if (error.outcome === "unknown") removePlace(kv, prefix, suffix).catch(() => {});
     throw error;
   }
 }
 
-/** Whether a place is the first in its line now. */
+/** Returns whether the waiter is at the head of its queue. */
 export async function isFront(place: LinePlace, options: CallOptions): Promise<boolean> {
   if (place.isFirst) return true;
   const [first] = await lineOf(place.kv, place.prefix, options, true);
@@ -138,8 +147,8 @@ export async function isFront(place: LinePlace, options: CallOptions): Promise<b
 }
 
 /**
- * Resolves with true when a place is the first in its line; with false if it was lost meanwhile, as it is when the
- * connection to the node that keeps it waiting ends. Rejects when `signal` aborts.
+ * Waits for the waiter to reach the head, and returns true. Returns false if the entry is lost
+ * first, for example because its long poll was disconnected. Rejects when `signal` aborts.
  */
 export async function toFront(
   place: LinePlace,
@@ -147,7 +156,7 @@ export async function toFront(
   signal: AbortSignal,
 ): Promise<boolean> {
   const { heartbeat, isFirst } = place;
-  // A place that was lost before it was known is none to go on from.
+  // The entry may have expired before the response that created it arrived.
   heartbeat.signal.throwIfAborted();
   const given = AbortSignal.any([signal, heartbeat.signal]);
   for (let isNext = isFirst; !isNext;) {
@@ -158,7 +167,7 @@ export async function toFront(
       if (answer === "unable" && !isNext) await pause();
     } catch (error) {
       if (error instanceof PontoonError && error.code === "no-lease") heartbeat.lose(GONE);
-      // While the place is renewed, there is something to wait for.
+      // Keep waiting after a retryable error, for as long as the entry is renewed.
       else if (!(error instanceof PontoonError && error.retryable)) throw error;
       else await pause();
     }

@@ -1,22 +1,22 @@
-// What a copy holds of the cluster's keys, as of one cursor: entries, how far each partition is known, and since when.
-// Owns how they are found; what may be told of them is the copy's business (copy.ts).
+// State of a client-side cache at one watch cursor: the entries, and each partition's applied index
+// and age. `copy.ts` decides whether a read may be served from it.
 
 import type { Key } from "../forms/key.ts";
 import type { Entry, JsonOptions } from "../types.ts";
 import { isJsonType } from "../forms/value.ts";
 
-/** What an entry takes beside its key and value; a round estimate. */
+/** Estimated memory overhead of an entry, in addition to its key and value. */
 const ENTRY_SIZE_BYTES = 200;
 
-/** A moment by both clocks. */
+/** A timestamp on both the monotonic clock and the wall clock. */
 export interface Moment {
   readonly monotonicMs: number;
   readonly wallMs: number;
 }
 
 /**
- * Tells how old something is. A machine that slept has a monotonic clock that stood still, and a wall clock may be set
- * back: the one that moved more counts.
+ * Measures elapsed time as the maximum over both clocks, because the monotonic clock stops during
+ * system suspend and the wall clock can be set back (invariant: cache-age).
  */
 export class Ages {
   readonly #monotonicMs: () => number;
@@ -39,29 +39,35 @@ export class Ages {
   }
 }
 
-/** What is known of one key. */
+/** Cached state of one key. */
 export interface Held {
-  /** JSON values as text, so that no two callers share one. Undefined: it is too long to be kept, or not asked for yet. */
+  /**
+   * The entry, or undefined for a large collection, which is not cached. JSON values are stored as
+   * strings, so that callers never share an object.
+   */
   readonly entry: Entry | undefined;
-  /** When the entry was no older; its time to live counts from there. */
+  /** Start time of the request that returned the entry. Its TTL is counted from this time. */
   readonly since: Moment;
   readonly sizeBytes: number;
 }
 
-/** How far a partition is known. */
+/** Freshness of one partition in the cache. */
 export interface Known {
   readonly appliedIndex: number;
-  /** Everything that was committed by then is in the copy. */
+  /** Time up to which the cache includes every committed write. */
   readonly since: Moment;
 }
 
-/** Contents as of one cursor. Replaced as a whole where the changes since then can't be told any more. */
+/**
+ * Cache contents at one cursor. They are replaced entirely if the watch history is no longer
+ * retained.
+ */
 export class Contents {
   readonly held = new Map<string, Held>();
   readonly known = new Map<number, Known>();
   cursor: string | undefined;
   sizeBytes = 0;
-  /** In order; undefined after keys have come or gone. */
+  /** Sorted keys, or undefined if a key was added or removed since the last sort. */
   #keys: readonly string[] | undefined;
 
   set(latin1: string, entry: Entry | undefined, since: Moment): void {
@@ -82,22 +88,26 @@ export class Contents {
     this.#keys = undefined;
   }
 
-  /** Byte strings compare as the cluster compares keys. */
+  /** All keys in sorted order. Latin-1 strings sort bytewise, as keys do in the cluster. */
   get keys(): readonly string[] {
     return this.#keys ??= [...this.held.keys()].sort();
   }
 
-  /** The keys with a prefix, from `start` up to, without, `end`, in order. */
+  /** Returns the sorted keys that have `prefix` and are in the range [`start`, `end`). */
   keysWithin(prefix: string, start: string, end: string | undefined): readonly string[] {
     const { keys } = this;
     const first = firstFrom(keys, start > prefix ? start : prefix);
-    // Every character of a key stands for a byte: this one comes after all of them.
+    // Every character of a key is a byte, so U+0100 sorts after all of them.
     const last = firstFrom(keys, `${prefix}\u0100`);
     return keys.slice(first, end === undefined ? last : Math.min(last, firstFrom(keys, end)));
   }
 }
 
-/** Undefined if the cluster has to be asked: the key's time seems to be over, or its value is not here. */
+/**
+ * Returns a private copy of a cached entry with its remaining TTL. Returns undefined if the value
+ * is not cached or may have expired, which only the cluster can decide (invariant:
+ * cache-rechecks-expiry).
+ */
 export function entryAt<T>(
   { entry, since }: Held,
   ages: Ages,
@@ -121,7 +131,7 @@ export function entryAt<T>(
   };
 }
 
-/** The place of the first key from `bound` on. */
+/** Returns the index of the first key that is not less than `bound`. */
 function firstFrom(keys: readonly string[], bound: string): number {
   let low = 0;
   let high = keys.length;

@@ -1,4 +1,5 @@
-// The copies of one client: which of them can answer a stale read.
+// Registry of a client's caches. Routes stale reads to a cache that can serve them, or to the
+// cluster.
 
 import { base64UrlOfLatin1, latin1OfBase64Url } from "../forms/base64.ts";
 import { type Key, keyOfLatin1 } from "../forms/key.ts";
@@ -16,7 +17,7 @@ import type { Answer } from "../calls/verdict.ts";
 import { Ages } from "./contents.ts";
 import type { MemoryCopy, MemoryPage } from "./copy.ts";
 
-/** How the cursor of a list begins that was answered here; the last key follows. */
+/** Prefix of a list cursor that a cache issued. The last key follows, in base64url. */
 const CURSOR_MARK = "key:";
 
 export class Copies {
@@ -27,7 +28,10 @@ export class Copies {
     this.ages = ages;
   }
 
-  /** For a stale read: the key, if a copy holds it; else from `ask`, whose answer is kept where copies keep what was asked for. */
+  /**
+   * Serves a stale read from a cache if possible. Otherwise calls `ask` and offers the response to
+   * the read-through caches.
+   */
   async get<T>(
     key: Key,
     options: ReadOptions,
@@ -53,7 +57,10 @@ export class Copies {
     return entryOf(answer);
   }
 
-  /** Serves a list from a copy if possible, and otherwise from `ask`, which is told whether a copy overlaps the list. */
+  /**
+   * Serves a list from a cache if possible. Otherwise calls `ask`, passing whether a cache overlaps
+   * the list.
+   */
   list<T>(
     selector: ListSelector,
     options: ListOptions,
@@ -73,10 +80,10 @@ export class Copies {
   }
 }
 
-/** What is left of a range after the last key of a list. */
+/** Narrows a selector to the keys that remain after a cache's cursor. */
 function after(selector: ListSelector, cursor: string, reverse: boolean): ListSelector {
   const last = latin1OfBase64Url(cursor.slice(CURSOR_MARK.length));
-  // The next key at the earliest.
+  // Appending a zero byte gives the smallest key after `last`.
   return reverse
     ? { ...selector, end: keyOfLatin1(last) }
     : { ...selector, start: keyOfLatin1(`${last}\0`) };

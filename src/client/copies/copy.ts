@@ -1,6 +1,9 @@
-// A copy of all keys with a prefix in the memory of this program, and how old it is. It is filled by one scan, and then
-// brought up to date by polls, each of which tells every change up to the moment at which it was asked. Answers nothing
-// that it can't vouch for: then the cluster is asked.
+// Client-side cache of a key prefix, with bounded staleness.
+//
+// A scan loads the cache, and periodic polls of the watch history refresh it. Each poll returns
+// every change that was committed before it was sent, which bounds the cache's age (invariant:
+// cache-age). A read goes to the cluster if the cache is too old, or is behind an index that this
+// client has already seen (invariant: cache-reads-own-writes).
 
 import type { Alarms } from "../calls/alarms.ts";
 import type { Caller } from "../calls/caller.ts";
@@ -30,9 +33,9 @@ import { type Ages, Contents, entryAt, type Moment } from "./contents.ts";
 
 const INTERVAL_MS_DEFAULT = 1000;
 const SIZE_BYTES_MAX_DEFAULT = 64 * 1024 * 1024;
-/** Between polls that failed, at most. */
+/** Maximum backoff after failed polls. */
 const BACKOFF_MS_MAX = 30_000;
-/** A poll that has had no answer for this long is given up. */
+/** Timeout of one poll. */
 const POLL_TIMEOUT_MS = 10_000;
 
 export interface CopyParts {
@@ -42,12 +45,12 @@ export interface CopyParts {
   readonly hooks: Hooks;
 }
 
-/** A part of a list. */
+/** A list page that is served from the cache. */
 export interface MemoryPage<T> {
   readonly entries: Entry<T>[];
-  /** The last key, if others follow. */
+  /** Last key of the page, if more keys follow. */
   readonly last: string | undefined;
-  /** Where a watch goes on. */
+  /** Cursor from which a watch can continue. */
   readonly cursor: string | undefined;
 }
 
@@ -77,7 +80,9 @@ export class MemoryCopy implements KvCopy {
     this.#onEnd = onEnd;
   }
 
-  /** Resolves when the copy is whole. Rejects with what the scan or the first poll throws. */
+  /**
+   * Creates a cache and resolves when it is loaded. Rejects if the scan or the first poll fails.
+   */
   static async make(
     parts: CopyParts,
     prefix: Key,
@@ -117,9 +122,9 @@ export class MemoryCopy implements KvCopy {
     return this.close();
   }
 
-  // ---------------------------------------------------------------------------------------- answering
+  // Serving reads
 
-  /** The key as it is here; undefined if the cluster has to be asked. */
+  /** Returns the cached entry, or undefined if the read must go to the cluster. */
   get<T>(key: Key, options: ReadOptions): EntryMaybe<T> | undefined {
     const latin1 = latin1OfKey(key);
     if (this.#isOver || !latin1.startsWith(this.#prefix)) return undefined;
@@ -131,19 +136,23 @@ export class MemoryCopy implements KvCopy {
     return entryAt<T>(held, this.#parts.ages, options, key);
   }
 
-  /** Returns whether a list with this selector's prefix may include keys of this copy. */
+  /** Returns whether a list with this selector's prefix may include keys of this cache. */
   overlaps({ prefix = "" }: ListSelector): boolean {
     const wanted = latin1OfBound(prefix);
     return wanted.startsWith(this.#prefix) || this.#prefix.startsWith(wanted);
   }
 
-  /** All entries of a range, in order; undefined if the cluster has to be asked. */
+  /**
+   * Returns the cached entries of a range in order, or undefined if the list must go to the
+   * cluster.
+   */
   list<T>(selector: ListSelector, options: ListOptions): MemoryPage<T> | undefined {
     const { prefix = "", start = "", end } = selector;
     const within = latin1OfBound(prefix);
     if (this.#isOver || this.#keepsReads || !within.startsWith(this.#prefix)) return undefined;
     const only = partitionOfPrefix(this.#parts.caller.routing, within);
-    // One of them may have had no leader since the copy was made.
+    // Use the routing table, as `known` lacks partitions that have had no leader since the cache
+    // was loaded.
     const partitions = only === undefined ? this.#parts.caller.routing.partitions : [only];
     for (const partition of partitions) if (!this.#isFresh(partition, options)) return undefined;
     const until = end === undefined ? undefined : latin1OfBound(end);
@@ -162,12 +171,15 @@ export class MemoryCopy implements KvCopy {
     return { entries, last, cursor: this.#contents.cursor };
   }
 
-  /** Takes what the cluster has answered, if this copy keeps what was asked for. */
+  /**
+   * Stores the result of a read from the cluster, if this is a read-through cache (`keep: "read"`).
+   */
   note(key: Key, entryOf: () => Entry, appliedIndex: number, since: Moment): void {
     const latin1 = latin1OfKey(key);
     if (!this.#keepsReads || this.#isOver || !latin1.startsWith(this.#prefix)) return;
     const known = this.#contents.known.get(this.#parts.caller.routing.partitionOf(latin1));
-    // An older answer may lack a change that a poll has told already.
+    // An older response may predate a change that a poll has already delivered (invariant:
+    // cache-fill-order).
     if (known === undefined || appliedIndex < known.appliedIndex) return;
     this.#contents.set(latin1, entryOf(), since);
     for (const oldest of this.#contents.held.keys()) {
@@ -183,12 +195,12 @@ export class MemoryCopy implements KvCopy {
   #isFresh(partition: number, { maxStalenessMs }: ReadOptions): boolean {
     const known = this.#contents.known.get(partition);
     if (known === undefined) return false;
-    // What this client has written or been shown must not be missing.
+    // The cache must include everything that this client has written or read.
     if (known.appliedIndex < this.#parts.caller.appliedAt(partition)) return false;
     return maxStalenessMs === undefined || this.#parts.ages.since(known.since) <= maxStalenessMs;
   }
 
-  // ------------------------------------------------------------------------------------------ filling
+  // Loading and refreshing
 
   async #fill(signal: AbortSignal): Promise<Contents> {
     const contents = new Contents();
@@ -205,7 +217,7 @@ export class MemoryCopy implements KvCopy {
       }
       contents.cursor = list.watchCursor;
     }
-    // The scan may show a key before a change and another one after it: after the first poll all are of one moment.
+    // The scan is not a snapshot. The first poll replays the changes that were made during it.
     while (!await this.#update(contents, signal));
     return contents;
   }
@@ -218,7 +230,7 @@ export class MemoryCopy implements KvCopy {
     );
   }
 
-  /** One poll. False if some partition could not be read. */
+  /** Applies one poll to `contents`. Returns false if no partition could be read. */
   async #update(contents: Contents, signal: AbortSignal): Promise<boolean> {
     const since = this.#parts.ages.now();
     const selector = { prefix: keyOfLatin1(this.#prefix) };
@@ -270,7 +282,10 @@ export class MemoryCopy implements KvCopy {
     }
   }
 
-  /** The old contents go on answering reads without a bound until the new ones are whole. */
+  /**
+   * Reloads the cache, and returns whether that succeeded. Until then the old contents serve the
+   * reads whose staleness bound allows it.
+   */
   async #renew(signal: AbortSignal): Promise<boolean> {
     try {
       this.#contents = await this.#fill(signal);

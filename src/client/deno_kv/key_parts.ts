@@ -1,15 +1,17 @@
-// The parts of a Deno KV key as people write them: ["user",7]. Clients encode keys; the store sees bytes whose order is
-// the keys' order. Pure, for the command line and the dashboard.
+// Decodes Deno KV's order-preserving tuple encoding into key parts such as `["user",7]`, for
+// display in the CLI and the dashboard.
 //
-//   bytes  01 … 00     string 02 utf-8 00    a zero inside is 00 ff
-//   bigint 14 ± n      n bytes, big-endian, of negative ones inverted; longer than 8 bytes: 0b or 1d and a length
-//   number 21          8 bytes, sign flipped, of negative ones inverted       false 26    true 27
+//   bytes    01 DATA 00    a zero byte in DATA is escaped as 00 ff
+//   string   02 UTF-8 00   escaped in the same way
+//   bigint   14±n, then n big-endian bytes, inverted if negative; 0b or 1d and a length if n > 8
+//   number   21, then 8 bytes with the sign bit flipped, or all bits inverted if negative
+//   boolean  26 (false) or 27 (true)
 
 const MARK = /^\{deno\/([A-Za-z0-9._-]{1,64})\}:/;
 
 export type KeyPart = Uint8Array | string | bigint | number | boolean;
 
-/** What a key of the store is to programs that use Deno KV; undefined if it is none of theirs. */
+/** Parses a stored key into its Deno KV database and parts. Returns undefined for any other key. */
 export function denoKvKeyOf(
   key: string | Uint8Array,
 ): { readonly database: string; readonly parts: readonly KeyPart[] } | undefined {
@@ -21,7 +23,7 @@ export function denoKvKeyOf(
   return parts && { database: found[1], parts };
 }
 
-/** The parts of an encoded key; undefined if it is none. */
+/** Decodes the parts of an encoded key. Returns undefined if the encoding is invalid. */
 export function partsOf(bytes: Uint8Array): KeyPart[] | undefined {
   const parts: KeyPart[] = [];
   let at = 0;

@@ -1,19 +1,19 @@
-// Values of Deno KV as people read them. Programs store them in V8's serialization format; this decodes what the
-// structured clone algorithm makes, for the command line and the dashboard. Never executes or trusts anything in it.
-// Source: v8/src/objects/value-serializer.cc, format versions 13 to 16.
+// Decodes Deno KV values from V8's serialization format (structured clone), for display in the CLI
+// and the dashboard. The input is untrusted and is never executed. See
+// `v8/src/objects/value-serializer.cc`, format versions 13 to 16.
 
 const VERSION_TAG = 0xff;
 const VERSIONS = [13, 16] as const;
-/** From this one on views of buffers carry flags. */
+/** First format version in which `ArrayBuffer` views have flags. */
 const VERSION_OF_VIEW_FLAGS = 14;
 const REGEXP_FLAGS = "gimyuslvd";
-/** Nothing that a person reads is deeper. */
+/** Maximum nesting depth, which bounds the recursion. */
 const DEPTH_MAX = 100;
 
-/** Thrown for bytes that are no value, or one of a kind that is not known here. */
+/** Error for malformed input or an unsupported type. */
 export class V8ValueError extends Error {}
 
-/** The value that `bytes` hold. Throws V8ValueError. */
+/** Deserializes a value. Throws `V8ValueError`. */
 export function v8ValueOf(bytes: Uint8Array): unknown {
   const reader = new Reader(bytes);
   return reader.whole();
@@ -25,7 +25,7 @@ class Reader {
   #at = 0;
   #version = 0;
   #depth = 0;
-  /** What later parts may refer to, in the order in which it began. */
+  /** Objects by ID, in order of first appearance, for resolving back-references. */
   readonly #objects: unknown[] = [];
 
   constructor(bytes: Uint8Array) {
@@ -92,7 +92,7 @@ class Reader {
     return value;
   }
 
-  /** Notes an object before what is in it, which may refer to it. */
+  /** Registers an object before its contents are read, since they may refer back to it. */
   #begin<T>(object: T): T {
     this.#objects.push(object);
     return object;
@@ -152,11 +152,11 @@ class Reader {
     }
   }
 
-  /** Names and values to the end mark, after which `counts` numbers stand. */
+  /** Reads properties up to the `end` tag, and then skips `counts` trailing varints. */
   #members<T extends object>(object: T, end: string, counts: number): T {
     for (let tag = this.#tag(); tag !== end; tag = this.#tag()) {
       const name = this.#value(tag);
-      // `__proto__` is a name like any other here.
+      // Define the property instead of assigning it, so that `__proto__` is an ordinary name.
       Object.defineProperty(object, String(name), {
         value: this.#value(),
         enumerable: true,
@@ -192,7 +192,7 @@ class Reader {
     return set;
   }
 
-  /** A buffer, and the view on it that may follow; what is shown is the view's bytes. */
+  /** Reads an `ArrayBuffer`. If a view follows, returns only the view's bytes. */
   #buffer(): Uint8Array {
     const bytes = this.#begin(this.#take(this.#varint()));
     if (this.#bytes[this.#at] !== "V".charCodeAt(0)) return bytes;
@@ -205,7 +205,7 @@ class Reader {
   }
 }
 
-/** A value on one line, as a program would write it. */
+/** Formats a value on one line, in JavaScript-like syntax. */
 export function textOfValue(value: unknown, depth = 0): string {
   if (depth > DEPTH_MAX) return "…";
   const inner = (part: unknown) => textOfValue(part, depth + 1);
@@ -230,7 +230,10 @@ export function textOfValue(value: unknown, depth = 0): string {
   return `{${members.join(",")}}`;
 }
 
-/** A stored value of Deno KV on one line, by its content type; undefined if it is none. */
+/**
+ * Formats a stored Deno KV value on one line. Returns undefined for other content types or invalid
+ * data.
+ */
 export function denoKvValueText(contentType: string, bytes: Uint8Array): string | undefined {
   if (contentType === "application/vnd.deno.kv.u64" && bytes.length === 8) {
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);

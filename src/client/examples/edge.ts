@@ -1,8 +1,9 @@
-// A program at the edge: answers settings from a copy in its memory, and takes votes while its link is down.
+// Example: an edge server that serves settings from a client-side cache, and accepts votes while
+// the cluster is unreachable.
 //
 //   deno run --allow-net src/client/examples/edge.ts 8080 http://127.0.0.1:7001
-//   curl http://127.0.0.1:8080/theme            from memory, with its age
-//   curl -X POST http://127.0.0.1:8080/vote/a   counted once, now or when the cluster can be reached
+//   curl http://127.0.0.1:8080/theme            served from memory, with an Age header
+//   curl -X POST http://127.0.0.1:8080/vote/a   counted once, when the cluster is reachable
 
 import { connect, PontoonError } from "../mod.ts";
 
@@ -10,19 +11,19 @@ const [port = "8080", ...nodes] = Deno.args;
 await using kv = await connect(nodes.length > 0 ? nodes : "http://127.0.0.1:7001");
 await using copy = await kv.copy({ prefix: "settings/" });
 
-/** Votes that the cluster does not have yet. A program that may be ended keeps them on a disk. */
+/** Votes that are not stored in the cluster yet. A production server would keep them on disk. */
 const outbox = new Map<string, string>();
 
 async function sendVotes(): Promise<void> {
   for (const [id, choice] of outbox) {
     try {
-      // The vote's own key makes it count once, however often it is sent.
+      // The check on the vote's unique key makes resending idempotent.
       await kv.atomic().check({ key: `vote/${id}`, revision: 0 }).set(`vote/${id}`, choice)
         .increment(`votes/${choice}`).commit();
       outbox.delete(id);
     } catch (error) {
       if (!(error instanceof PontoonError)) throw error;
-      return; // later
+      return; // The next interval retries.
     }
   }
 }

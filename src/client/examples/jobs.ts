@@ -1,6 +1,7 @@
-// A job queue on Deno: any number of workers, one of which is elected to make the jobs.
+// Example: a job queue on Deno with any number of workers. One elected worker also produces the
+// jobs.
 //
-//   deno run --allow-net src/client/examples/jobs.ts http://127.0.0.1:7001        in several terminals
+//   deno run --allow-net src/client/examples/jobs.ts http://127.0.0.1:7001   (in several terminals)
 
 import { connect } from "../mod.ts";
 
@@ -24,7 +25,7 @@ async function makeJobs(): Promise<void> {
 
 async function work(): Promise<void> {
   for await (const job of queue.receive()) {
-    // A job may come twice, if its worker died: the counter below tells how many were finished.
+    // A job is redelivered if its worker dies, so count it only if `done` succeeds.
     if (await job.done()) {
       const finished = await kv.counter("jobs/finished").add();
       console.log(`${name} finished job ${job.value.number}, ${finished} in all`);

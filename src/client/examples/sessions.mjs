@@ -1,7 +1,7 @@
-// A web server with sessions and a rate limit that all of its instances share, on Node 20 and later.
+// Example: a web server for Node 20 or later, whose instances share sessions and a rate limit.
 //
 //   npm install git+https://…/pontoon.git && node sessions.mjs 8080 http://127.0.0.1:7001
-//   curl -i http://127.0.0.1:8080/login?user=ada        then repeat with the cookie that it gives
+//   curl -i http://127.0.0.1:8080/login?user=ada   (then send the returned cookie)
 
 import { randomUUID } from "node:crypto";
 import { createServer } from "node:http";

@@ -1,5 +1,6 @@
-// A shop: each order takes stock and money and leaves a receipt, all of it or nothing, under keys without a common tag.
-// Run it several times at once: nothing is sold that is not there, and the books add up.
+// Example: cross-partition transactions. Each order atomically deducts stock and cash and writes a
+// receipt. Run several instances concurrently: stock is never oversold, and the totals stay
+// balanced.
 //
 //   deno run --allow-net src/client/examples/shop.ts http://127.0.0.1:7001
 
@@ -10,7 +11,7 @@ const CUSTOMERS = ["ada", "bob", "eve", "joe"];
 const STOCK = 50;
 const CASH = 2000;
 
-/** Fills the shelves and the purses, unless that was done before. */
+/** Creates the initial stock and balances, unless they already exist. */
 export async function open(kv: Kv): Promise<void> {
   const opening = kv.atomic().check({ key: "shop", revision: 0 }).set("shop", "open");
   for (const fruit of Object.keys(PRICES)) opening.set(`stock/${fruit}`, STOCK);
@@ -18,7 +19,7 @@ export async function open(kv: Kv): Promise<void> {
   await opening.commit();
 }
 
-/** Sells `basket`, unless too little is left or the customer can't pay. Returns what was lacking, or nothing. */
+/** Places an order. Returns the key with insufficient stock or cash, or undefined on success. */
 export async function order(
   kv: Kv,
   who: string,
@@ -38,7 +39,7 @@ export async function order(
   return result.ok ? undefined : String(result.outOfBounds);
 }
 
-/** Stock, purses and till at one moment; throws if something was lost or made up. */
+/** Reads stock and balances in one consistent snapshot, and throws if the totals do not match. */
 export async function audit(kv: Kv): Promise<{ till: number; left: number }> {
   const fruits = Object.keys(PRICES);
   const keys = [

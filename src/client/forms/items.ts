@@ -1,4 +1,5 @@
-// Structures of any length, as Redis' clients have them: read in pages, each a structure of the same kind, and added to.
+// Paginated reads of, and additions to, Redis collections of any size. Each page is itself a
+// collection of the same type.
 
 import type { Caller } from "../calls/caller.ts";
 import { PontoonError } from "../error.ts";
@@ -7,32 +8,35 @@ import { conditionHeaders } from "../calls/key_requests.ts";
 import { readEntry, type RecordDocument, setResultOf, ttlText } from "./records.ts";
 import type { CallOptions, Conflict, Entry, JsonOptions, Revision, SetResult } from "../types.ts";
 
-/** How the items of a value are read. */
+/** Options for {@linkcode Kv.items}. */
 export interface ItemsOptions extends CallOptions, JsonOptions {
-  /** Items asked for at a time, 1 to 10000. */
+  /** Number of items per page, from 1 to 10,000 (the default). */
   readonly pageSize?: number;
-  /** Goes on after the page that had this cursor. */
+  /** Cursor at which to resume: the `next` field of an earlier page. */
   readonly after?: string;
-  /** As of the `moment` of a list. */
+  /** Snapshot to read from: the `snapshot` of a list. */
   readonly moment?: string;
 }
 
-/** Some of a value's items; `value` has the form of the whole. */
+/** One page of a collection. `value` has the same JSON format as the complete collection. */
 export interface ItemsPage<T = unknown> extends Entry<T> {
-  /** Where the next page begins; null after the last. */
+  /** Cursor of the next page, or null on the last page. */
   readonly next: string | null;
 }
 
 export interface AddItemsOptions extends CallOptions {
-  /** Which structure it is: `application/x-redis-hash+json`, or `list`, `set`, `zset`, `stream` in its place. */
+  /**
+   * Collection type: `application/x-redis-TYPE+json`, where TYPE is `hash`, `list`, `set`, `zset`
+   * or `stream`.
+   */
   readonly contentType: string;
-  /** The revision that the items are added to; 0: there is no such key yet. */
+  /** Expected revision of the key, or 0 if the key must not exist yet. */
   readonly ifRevision: Revision;
-  /** Of a new key. */
+  /** TTL, which applies if the key is created. */
   readonly ttlMs?: number;
 }
 
-/** The pages of a key's value; none if there is no such key. */
+/** Yields the pages of a collection, or nothing if the key does not exist. */
 export async function* pagesOf<T>(
   caller: Caller,
   key: Key,
@@ -67,7 +71,7 @@ export async function* pagesOf<T>(
   }
 }
 
-/** Adds items; of keyed ones all must be new. */
+/** Implements {@linkcode Kv.addItems}. */
 export async function addItems(
   caller: Caller,
   key: Key,

@@ -1,5 +1,6 @@
-// Where the parts of a JSON text stand, so that a value can be had exactly as it was put: parsing it would
-// lose its spaces, its large numbers and its repeated names. For JSON that has been checked before.
+// Locates values in JSON source without parsing them, so that a stored value can be returned
+// verbatim. Parsing would lose whitespace, the precision of large numbers and duplicate names. The
+// input must be valid JSON.
 
 /** Half-open range of characters. */
 export interface Slice {
@@ -22,7 +23,7 @@ function skipSpace(text: string, at: number): number {
   }
 }
 
-/** Behind the string that begins at `at`. */
+/** Returns the index after the string that starts at `at`. */
 function skipString(text: string, at: number): number {
   for (let end = at + 1;; end++) {
     end = text.indexOf('"', end);
@@ -33,7 +34,7 @@ function skipString(text: string, at: number): number {
   }
 }
 
-/** Behind the value that begins at `at`. */
+/** Returns the index after the value that starts at `at`. */
 function skipValue(text: string, at: number): number {
   let depth = 0;
   while (at < text.length) {
@@ -48,7 +49,7 @@ function skipValue(text: string, at: number): number {
       at++;
     } else if (code === COMMA && depth === 0) return at;
     else at++;
-    // A string or a nested value is over; a number or a literal goes on up to a delimiter.
+    // A string, object or array ends here. A number or literal continues to the next delimiter.
     if (depth === 0 && (code === QUOTE || code === CLOSE_BRACE || code === CLOSE_BRACKET)) {
       return at;
     }
@@ -57,8 +58,8 @@ function skipValue(text: string, at: number): number {
 }
 
 /**
- * The values of the object that begins at `start`, by name, with the spaces around them; of a repeated name
- * the last.
+ * Returns the range of each field's value, including surrounding whitespace, in the object at
+ * `start`. For a duplicate name, the last value wins.
  */
 export function memberSlices(text: string, start = 0): Map<string, Slice> {
   const members = new Map<string, Slice>();
@@ -74,7 +75,7 @@ export function memberSlices(text: string, start = 0): Map<string, Slice> {
   return members;
 }
 
-/** The elements of the array that begins at `start`. */
+/** Returns the range of each element in the array at `start`. */
 export function elementSlices(text: string, start = 0): Slice[] {
   const elements: Slice[] = [];
   let at = skipSpace(text, skipSpace(text, start) + 1);
@@ -87,7 +88,10 @@ export function elementSlices(text: string, start = 0): Slice[] {
   return elements;
 }
 
-/** The text of the member, spaces around it included, `name` of the object that begins at `start`; undefined if it has none. */
+/**
+ * Returns the source of the field `name`, including surrounding whitespace, in the object at
+ * `start`. Returns undefined if there is no such field.
+ */
 export function memberText(text: string, name: string, start = 0): string | undefined {
   const slice = memberSlices(text, start).get(name);
   return slice === undefined ? undefined : text.slice(slice.start, slice.end);

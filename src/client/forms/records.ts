@@ -1,4 +1,4 @@
-// Answers of the cluster as what callers get: records, and the results of writes.
+// Decodes responses into the SDK's entries and write results, and validates TTLs and revisions.
 
 import { type Key, keyOfMembers } from "./key.ts";
 import type {
@@ -15,7 +15,7 @@ import { elementSlices, memberSlices, memberText } from "./json_slices.ts";
 import { decodeValue, isJsonType } from "./value.ts";
 import type { Answer } from "../calls/verdict.ts";
 
-/** A record as GET /key, GET /keys, POST /txn and POST /batch show it. */
+/** JSON form of a record in `GET /key`, `GET /keys`, `POST /txn` and `POST /batch`. */
 export interface RecordDocument {
   readonly key?: string;
   readonly key64?: string;
@@ -28,7 +28,7 @@ export interface RecordDocument {
   readonly long?: true;
 }
 
-/** `key` as the caller spelled it, if there is a caller who did. */
+/** Decodes a record. Pass `key` to preserve the representation that the caller used. */
 export function entryOf<T>(record: RecordDocument, key: Key = keyOfMembers(record)): Entry<T> {
   const { revision, createRevision, contentType, ttlMs, long } = record;
   const value = decodeValue(record) as T;
@@ -37,12 +37,12 @@ export function entryOf<T>(record: RecordDocument, key: Key = keyOfMembers(recor
   return ttlMs === undefined ? entry : { ...entry, ttlMs };
 }
 
-/** Whether there is such a key. */
+/** Returns whether the key exists. */
 export function isPresent<T>(entry: EntryMaybe<T>): entry is Entry<T> {
   return entry.revision > 0;
 }
 
-/** The same as {@linkcode entryOf} from the text of the record, its value as text if it is JSON. */
+/** Works like {@linkcode entryOf} on the record's JSON source, and leaves a JSON value unparsed. */
 export function textEntryOf(text: string, key?: Key): Entry<unknown> {
   const record = JSON.parse(text) as RecordDocument;
   const { contentType, encoding } = record;
@@ -52,7 +52,7 @@ export function textEntryOf(text: string, key?: Key): Entry<unknown> {
   return entryOf({ ...record, value }, key);
 }
 
-/** The records of a page of GET /keys from its text. */
+/** Decodes a page of `GET /keys` from its JSON source, and leaves JSON values unparsed. */
 export function textEntriesOf(text: string): Entry<unknown>[] {
   const keys = memberSlices(text).get("keys");
   if (keys === undefined) return [];
@@ -62,8 +62,8 @@ export function textEntriesOf(text: string): Entry<unknown>[] {
 }
 
 /**
- * The `record` of each result in the answer of POST /txn or POST /batch, or that in its `previous`, as text; undefined
- * where there is none.
+ * Returns the JSON source of each result's `record` or `previous.record` in a response of
+ * `POST /txn` or `POST /batch`. An element is undefined if the result has no record.
  */
 export function recordTexts(text: string): (string | undefined)[] {
   const results = memberSlices(text).get("results");
@@ -74,7 +74,7 @@ export function recordTexts(text: string): (string | undefined)[] {
   });
 }
 
-/** The entry of a record, which is given parsed and, where it is needed, as text. `key` as in {@linkcode entryOf}. */
+/** Decodes a record according to the `json` option. `text` is called only for `json: "text"`. */
 export function readEntry<T>(
   text: () => string,
   record: RecordDocument,
@@ -88,40 +88,40 @@ interface WrittenDocument {
   readonly revision?: number;
 }
 
-/** The result of a put, by its status: 200, 201 or 412. */
+/** Decodes the response to a put, which has status 200, 201 or 412. */
 export function setResultOf({ status, document }: Answer): SetResult | Conflict {
   const { revision = 0 } = document as WrittenDocument;
   if (status === 412) return { ok: false, revision };
   return { ok: true, revision, created: status === 201 };
 }
 
-/** The result of a delete, by its status: 200, 404 or 412. */
+/** Decodes the response to a delete, which has status 200, 404 or 412. */
 export function deleteResultOf({ status, document }: Answer): DeleteResult | Conflict {
   const { revision = 0 } = document as WrittenDocument;
   if (status === 412) return { ok: false, revision };
   return { ok: true, deleted: status !== 404, revision: status === 404 ? 0 : revision };
 }
 
-/** The result of setting a time to live, by its status: 200, 404 or 412. */
+/** Decodes the response to a TTL update, which has status 200, 404 or 412. */
 export function touchResultOf({ status, document }: Answer): TouchResult | Conflict {
   const { revision = 0 } = document as WrittenDocument;
   if (status === 412) return { ok: false, revision };
   return { ok: true, found: status !== 404, revision: status === 404 ? 0 : revision };
 }
 
-/** Seconds, as the cluster takes them. Throws RangeError. */
+/** Converts a TTL to seconds, the unit of the HTTP API. Throws `RangeError`. */
 export function ttlSeconds(ttlMs: number): number {
   const wholeMs = Math.round(ttlMs);
   if (wholeMs >= 1 && wholeMs <= 3_162_240_000_000) return wholeMs / 1000;
   throw new RangeError(`ttlMs takes 1 ms to 100 years: got ${ttlMs}`);
 }
 
-/** The same as text, if there is any. */
+/** Formats an optional TTL as a query parameter in seconds. */
 export function ttlText(ttlMs: number | undefined): string | undefined {
   return ttlMs === undefined ? undefined : String(ttlSeconds(ttlMs));
 }
 
-/** Throws RangeError for what is no revision. */
+/** Returns `revision`, or throws `RangeError` unless it is an integer of at least `min`. */
 export function checkedRevision(revision: Revision, min: number): Revision {
   if (Number.isSafeInteger(revision) && revision >= min) return revision;
   throw new RangeError(`A revision is a whole number from ${min}: got ${revision}`);

@@ -1,9 +1,9 @@
-// Values as callers have them and as the cluster keeps them: bytes with a content type. What was set as a
-// string, as bytes or as JSON comes back as such, because the content type remembers it.
+// Converts between JavaScript values and stored values, which are bytes with a content type. The
+// content type lets a string, a byte array or a JSON value be read back as the same type.
 
 import { base64OfBytes, bytesOfBase64 } from "./base64.ts";
 
-/** What JSON can carry. */
+/** A JSON-serializable value. */
 export type Json =
   | null
   | boolean
@@ -13,30 +13,33 @@ export type Json =
   | { readonly [name: string]: Json | undefined };
 
 /**
- * Anything a key can hold. A string is kept as `text/plain`, a Uint8Array as `application/octet-stream`,
- * everything else as `application/json`.
+ * A value that can be stored. A string is stored as `text/plain`, a `Uint8Array` as
+ * `application/octet-stream`, and anything else as `application/json`.
  */
 export type Value = string | Uint8Array | Json | object;
 
 export const TEXT_TYPE = "text/plain; charset=utf-8";
-/** Of a request that brings text and says nothing more. */
+/** Headers of a request with a plain-text body and no other options. */
 export const TEXT_HEADERS = { "content-type": TEXT_TYPE } as const;
 export const BYTES_TYPE = "application/octet-stream";
 export const JSON_TYPE = "application/json";
 
-/** `application/json`, or a type built on it. */
+/** Returns whether the type is `application/json` or has the `+json` suffix. */
 export function isJsonType(contentType: string): boolean {
   return contentType === JSON_TYPE ||
     /^application\/(?:json|[^;]+\+json) *(?:;|$)/i.test(contentType);
 }
 
-/** A value on its way to the cluster. */
+/** A value encoded as a request body. */
 export interface EncodedValue {
   readonly body: string | Uint8Array<ArrayBuffer>;
   readonly contentType: string;
 }
 
-/** Throws TypeError for what can't be kept as it is. `contentType` overrides that of strings and bytes. */
+/**
+ * Encodes a value, using `contentType` instead of the default if it is given. Throws `TypeError`
+ * for a value that cannot be encoded.
+ */
 export function encodeValue(value: unknown, contentType?: string): EncodedValue {
   if (typeof value === "string") {
     if (!value.isWellFormed()) {
@@ -57,21 +60,21 @@ export function encodeValue(value: unknown, contentType?: string): EncodedValue 
   return { body: json, contentType: contentType ?? JSON_TYPE };
 }
 
-/** A value in a document of POST /txn or POST /batch. */
+/** JSON fields of a value in `POST /txn` or `POST /batch`. */
 export interface ValueMembers {
   readonly value: string;
   readonly encoding?: "base64";
   readonly contentType: string;
 }
 
-/** A value as a document's members. */
+/** Encodes a value as JSON fields. */
 export function valueMembers({ body, contentType }: EncodedValue): ValueMembers {
   return typeof body === "string"
     ? { value: body, contentType }
     : { value: base64OfBytes(body), encoding: "base64", contentType };
 }
 
-/** The value of a record: JSON and text as they stand there, other bytes from base64. */
+/** Returns a record's value, decoding it to bytes if it is base64. */
 export function decodeValue(record: { value?: unknown; encoding?: string }): unknown {
   const { value, encoding } = record;
   return encoding === "base64" ? bytesOfBase64(value as string) : value;

@@ -1,4 +1,4 @@
-// What callers get wrong: told at once, and nothing is done.
+// Checks that invalid arguments are rejected before any request is sent.
 
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { connect, type Kv } from "../../src/client/mod.ts";
@@ -84,7 +84,7 @@ Deno.test("a lock that others hold is told from a node that does not answer", as
   assertEquals(await kv.tryLock("job"), undefined);
   const told = await kv.lock("job", { timeoutMs: 30 }).catch((error) => error);
   assertEquals([told.code, told.outcome, told.retryable], ["locked", "none", true]);
-  // As earlier programs know it.
+  // Existing callers depend on this error type and name.
   assertEquals([told instanceof DOMException, told.name], [true, "TimeoutError"]);
   await first!.release();
   await (await kv.tryLock("job"))!.release();

@@ -1,5 +1,5 @@
-// kv.atomic(): what it asks for, what its answers mean, and its place in the session when its keys are of several
-// partitions.
+// Checks the requests and results of `kv.atomic()`, and the session sequence numbers of
+// cross-partition writes.
 
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { PontoonError } from "../../src/client/mod.ts";
@@ -73,7 +73,7 @@ Deno.test("a write to several partitions acknowledges what all of them may forge
   session.close(first);
   assertEquals(session.header(both, true), `${id};seq=3;ack=1;scope=all;quick`);
   session.close(second);
-  // Neither partition may forget it while it is open.
+  // The open write must not be acknowledged in either partition.
   const later = session.tryOpen(1)!;
   assertEquals(session.header(later, false), `${id};seq=4;ack=2`);
   session.close(both);

@@ -1,4 +1,5 @@
-// How a call gets its answer: leaders, retries, deadlines, outcomes, bounds.
+// Checks the SDK's routing, retries, deadlines, outcomes and concurrency limit against a fake
+// cluster.
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
@@ -31,7 +32,7 @@ Deno.test("a refusal with a newer epoch makes the client ask for the map", async
   await using kv = await cluster.connect({ hooks }, [cluster.urls[0]]);
   cluster.leader = 1;
   cluster.epoch = 9;
-  // Refreshes too soon after another are left out, so it may take more than one hint.
+  // Refreshes are rate-limited, so this may take more than one redirect.
   for (let i = 0; i < 20 && cluster.mapRequests < 2; i++) {
     cluster.leader = (cluster.leader + 1) % 3;
     await kv.set("a", "x");
@@ -46,7 +47,7 @@ Deno.test("a write whose answer was lost is retried and takes effect once", asyn
   let lost = 0;
   cluster.fate = ({ method }) => method === "PUT" && lost++ < 2 ? "after" : undefined;
   const result = await kv.set("counter", "1", { ifRevision: 0 });
-  // Executed again it would be a conflict: the key exists by then.
+  // A second execution would conflict, because the key exists by then.
   assertEquals(result, { ok: true, revision: 1, created: true });
   const sessions = cluster.seen.map(({ headers }) => headers.get("pontoon-session"));
   assertEquals(new Set(sessions).size, 1);
@@ -114,7 +115,7 @@ for (
 Deno.test("a write that found no leader until its deadline had no effect, and says what it lacked", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect({ timeoutMs: 600 });
-  // A node looks for a leader for as long as it is given, and its answer takes a moment.
+  // The node waits for a leader for its entire timeout, and the response takes another 60 ms.
   cluster.fate = async ({ headers }) => {
     const lookingMs = Number(headers.get("pontoon-timeout-ms")) + 60;
     await new Promise((resolve) => setTimeout(resolve, lookingMs));
@@ -405,7 +406,7 @@ Deno.test("the view of the cluster comes from a node that knows a map", async ()
   const asked: string[] = [];
   const answer: typeof fetch = (input, init) => {
     if (starting) asked.push(String(input));
-    // The first two that are asked know nothing yet.
+    // The first two nodes that are queried have no map yet.
     if (!starting || asked.length > 2) return cluster.fetch(input, init);
     return Promise.resolve(Response.json({ ...cluster.map(), epoch: 0, members: [], routing: [] }));
   };

@@ -1,4 +1,5 @@
-// Copies in memory: what they answer by themselves, when they ask the cluster, and what becomes of them.
+// Checks client-side caches: which reads they serve, when they fall back to the cluster, and how
+// they reload.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { type Kv, PontoonError } from "../../src/client/mod.ts";
@@ -15,7 +16,7 @@ function newCluster(): FakeCluster {
   return new FakeCluster(1, new Api(new SeededRandom(1)));
 }
 
-/** Requests for keys and lists since the last time. */
+/** Returns the number of non-watch requests since the previous call. */
 function asked(cluster: FakeCluster): number {
   return cluster.seen.splice(0).filter(({ target }) => !target.startsWith("/watch")).length;
 }
@@ -99,7 +100,7 @@ Deno.test("lists come from memory, too, and go on where they ended", async () =>
     assertEquals((await keysOf({ limit: 2, reverse, cursor: cursor! }))[0], second);
   }
   assertEquals(asked(cluster), 0);
-  // Without the copy the same cursor leads on at the cluster.
+  // After the cache is closed, the same cursor resumes the list at the cluster.
   const [, cursor] = await keysOf({ limit: 2 });
   await _copy.close();
   assertEquals((await keysOf({ cursor: cursor! }))[0], "c d text");
@@ -210,7 +211,7 @@ Deno.test("a copy's age counts from before it was asked for, and a key's time, t
     return undefined;
   };
   await using copy = await kv.copy({ prefix: "config/" }, { intervalMs: 60_000 });
-  // A timer may ring a little early.
+  // A timer may fire slightly early.
   assert(copy.ageMs >= 140, `${copy.ageMs}`);
   asked(cluster);
   await kv.get("config/short", STALE);
@@ -243,9 +244,9 @@ Deno.test("an age goes by the clock that has moved more", () => {
   let [monotonicMs, wallMs] = [1000, 5000];
   const ages = new Ages(() => monotonicMs, () => wallMs);
   const moment = ages.now();
-  wallMs += 3_600_000; // the machine has slept
+  wallMs += 3_600_000; // system suspend
   assertEquals(ages.since(moment), 3_600_000);
   monotonicMs += 7_200_000;
-  wallMs -= 86_400_000; // somebody has set it back
+  wallMs -= 86_400_000; // the wall clock is set back
   assertEquals(ages.since(moment), 7_200_000);
 });

@@ -1,20 +1,20 @@
-// Server-Sent Events as WHATWG HTML §9.2 has them, as far as this API uses them: event, id, data; and, on a stream that
-// carries several watches, the name of the one it belongs to. Pure.
+// Incremental Server-Sent Events parser (WHATWG HTML §9.2). Supports the fields `event`, `id` and
+// `data`, and Pontoon's `watch` field, which names the watch on a multiplexed stream.
 
 export interface ServerEvent {
   readonly event: string;
-  /** Undefined if the event has none. */
+  /** Event ID, if the event has one. */
   readonly id: string | undefined;
   readonly data: string;
-  /** Undefined on a stream of one watch. */
+  /** Name of the watch. Undefined if the stream is not multiplexed. */
   readonly watch?: string;
 }
 
-/** Takes the text of a stream piece by piece. */
+/** Parses an event stream that arrives in chunks. */
 export class EventParser {
   #rest = "";
 
-  /** The events that `text` completes. */
+  /** Appends `text` and returns the events that it completes. */
   push(text: string): ServerEvent[] {
     const all = this.#rest + text;
     const events: ServerEvent[] = [];
@@ -31,7 +31,7 @@ export class EventParser {
   }
 }
 
-/** Undefined for a comment, or what else has no data. */
+/** Parses one event. Returns undefined for a block without data, such as a comment. */
 function parseBlock(block: string): ServerEvent | undefined {
   let event = "message";
   let id: string | undefined;

@@ -1,5 +1,5 @@
-// Watches: GET /watch as an iterator that goes on after the last event, at any node, whatever happens to
-// the connection. Gives every event once, in order per partition; reads no faster than its caller.
+// Resumable watch: an async iterator over `GET /watch` that reconnects to any node from the last
+// event's cursor. It delivers each event once, in order per partition, and applies backpressure.
 
 import type { Alarms } from "../calls/alarms.ts";
 import { PontoonError } from "../error.ts";
@@ -32,7 +32,7 @@ export interface WatchParts {
   readonly streams: WatchStreams;
 }
 
-/** A watch over one connection after the other; see the interface. */
+/** A {@linkcode KvWatch} that reconnects with exponential backoff. */
 export class ResumingWatch<T> implements KvWatch<T> {
   readonly ready: Promise<void>;
   readonly #parts: WatchParts;
@@ -43,11 +43,11 @@ export class ResumingWatch<T> implements KvWatch<T> {
   readonly #stop = new AbortController();
   readonly #events: AsyncGenerator<WatchEvent<T>, void, void>;
   readonly #onEnd: () => void;
-  /** The first event, asked for before the caller does. */
+  /** Prefetch of the first event, which connects the watch before the caller iterates. */
   #first: Promise<IteratorResult<WatchEvent<T>, void>> | undefined;
   #cursor: string | undefined;
 
-  /** @param onEnd called once, when the watch is over */
+  /** @param onEnd Callback that runs once, when the watch ends. */
   constructor(
     parts: WatchParts,
     selector: WatchSelector,
@@ -70,7 +70,7 @@ export class ResumingWatch<T> implements KvWatch<T> {
     this.#events = this.#run();
     this.#first = this.#events.next();
     this.ready = this.#first.then(() => {});
-    // The caller that iterates gets the same failure.
+    // Avoid an unhandled rejection. The iterator throws the same error.
     this.ready.catch(() => {});
   }
 
@@ -99,7 +99,7 @@ export class ResumingWatch<T> implements KvWatch<T> {
 
   close(): void {
     this.#stop.abort();
-    // The abort ends a `next` that waits; if none does, this ends the iterator.
+    // The abort ends a pending `next`. If there is none, this call ends the generator.
     this.#events.return().catch(() => {});
   }
 
@@ -146,7 +146,9 @@ export class ResumingWatch<T> implements KvWatch<T> {
     }
   }
 
-  /** The events from one node, as they arrive. Throws when they end: they never end well. */
+  /**
+   * Yields batches of events from one node. Never returns normally: the end of the stream throws.
+   */
   async *#stream(node: PooledNode): AsyncGenerator<WatchEvent<T>[], never, void> {
     const { streams } = this.#parts;
     const all = streams.events(node, this.#query, this.#cursor, this.#stop.signal);
@@ -168,7 +170,7 @@ export class ResumingWatch<T> implements KvWatch<T> {
   }
 }
 
-/** Which keys, as a parameter of the request. Throws TypeError. */
+/** Encodes a selector as a query parameter. Throws `TypeError`. */
 export function watchParameter(selector: WatchSelector): [name: string, value: string] {
   const isSelector = typeof selector === "object" && ("key" in selector || "prefix" in selector);
   if (!isSelector) throw new TypeError('A watch takes {key: "a"} or {prefix: "a"}');
@@ -181,7 +183,7 @@ function queryOf([name, value]: [string, string]): string {
   return `${name}=${encodeURIComponent(value)}`;
 }
 
-/** Why the node ended the stream. */
+/** Converts a terminal `bye` or `error` event to an error. */
 function endOf({ event, data }: ServerEvent): Error {
   const document = JSON.parse(data) as Record<string, unknown>;
   const { code, reason, detail, status } = document;
@@ -199,7 +201,7 @@ interface EventDocument extends RecordDocument {
   readonly partition: number;
 }
 
-/** An event as callers get it; undefined for a kind that this client does not know. */
+/** Decodes a watch event. Returns undefined for an unknown event type. */
 export function eventOf<T>(
   { event, id: cursor, data }: ServerEvent,
   options: JsonOptions,

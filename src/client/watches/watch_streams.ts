@@ -1,5 +1,5 @@
-// The event streams of a client's watches: one connection to a node, however many watches it serves, since browsers
-// open no more than six to a host. Nodes that can't share a stream get a connection for each watch.
+// Multiplexes a client's watches over one event stream per node, because browsers allow only six
+// connections per host. Falls back to one connection per watch if a node cannot multiplex.
 
 import type { Alarm, Alarms } from "../calls/alarms.ts";
 import { HttpAnswer } from "../calls/attempt.ts";
@@ -8,22 +8,25 @@ import type { PooledNode } from "../calls/node_pool.ts";
 import { EventParser, type ServerEvent } from "./sse.ts";
 import { errorOf } from "../calls/verdict.ts";
 
-/** Nodes send something every 20 s; after this long without anything, the connection counts as lost. */
+/** Silence after which a connection counts as lost. Nodes send a heartbeat every 20 s. */
 export const SILENCE_MS_MAX = 45_000;
-/** What may wait for a caller that is slower than the others: then its watch leaves the stream, and comes back. */
+/**
+ * Buffer limits per watch. A slow consumer that reaches one leaves the shared stream and rejoins
+ * later.
+ */
 const WAITING_EVENTS_MAX = 1000;
 const WAITING_LENGTH_MAX = 4 * 1024 * 1024;
-/** A node that can't share streams is asked again after this long: it may have been upgraded. */
+/** Time after which multiplexing is tried again, since the node may have been upgraded. */
 const ALONE_MS = 60_000;
 
-/** The stream ended in a way that another one can make up for. */
+/** Error for a stream that ended normally, so that the watch can resume on another stream. */
 export class StreamEnd extends Error {
   override readonly name = "StreamEnd";
 }
 
-/** What a watch asks a node for. */
+/** Parameters of a watch request. */
 interface WantedWatch {
-  /** `prefix=…` or `key=…`. */
+  /** Selector, as `prefix=…` or `key=…`. */
   readonly query: string;
   readonly after: string | undefined;
 }
@@ -32,7 +35,7 @@ export class WatchStreams {
   readonly #alarms: Alarms;
   readonly #fetch: typeof fetch;
   readonly #streams = new Map<PooledNode, Stream>();
-  /** Nodes that answered that they know no names: until when each watch has a stream of its own. */
+  /** Time until which each watch gets a separate stream, for nodes that cannot multiplex. */
   readonly #aloneUntilMs = new Map<PooledNode, number>();
   #names = 0;
 
@@ -42,8 +45,8 @@ export class WatchStreams {
   }
 
   /**
-   * A watch's events at `node`, as they arrive together. Throws when they end: StreamEnd, what the connection threw, or
-   * PontoonError if the node refuses.
+   * Yields batches of a watch's events from `node`. When the stream ends, throws `StreamEnd` or the
+   * connection error. Throws `PontoonError` if the node rejects the watch.
    */
   async *events(
     node: PooledNode,
@@ -69,7 +72,7 @@ export class WatchStreams {
     }
   }
 
-  /** Joins the stream from `node`, or begins it. */
+  /** Joins the node's shared stream, or opens a new stream. */
   async #open(node: PooledNode, wish: WantedWatch, signal: AbortSignal): Promise<Inbox> {
     for (;;) {
       const shared = this.#streams.get(node);
@@ -87,7 +90,7 @@ export class WatchStreams {
       const inbox = await shared.join(wish, this.#newName());
       if (inbox !== undefined) return inbox;
       if (this.#streams.get(node) !== shared) continue;
-      // The address leads to another node each time: the stream can't be added to.
+      // The address probably balances over several nodes, so the stream cannot be joined.
       this.#streams.delete(node);
       this.#aloneUntilMs.set(node, performance.now() + ALONE_MS);
     }
@@ -98,9 +101,9 @@ export class WatchStreams {
   }
 }
 
-/** What has come for one watch and was not taken yet. */
+/** Buffer of one watch's undelivered events. */
 class Inbox {
-  /** The watch wants no more; the stream is told. */
+  /** Removes the watch from its stream. */
   readonly leave: () => void;
   #events: ServerEvent[] = [];
   #length = 0;
@@ -116,7 +119,7 @@ class Inbox {
     return this.#events.length === 0;
   }
 
-  /** False if so much waits that the watch has to leave the stream. */
+  /** Buffers an event. Returns false if the buffer is full. */
   put(event: ServerEvent): boolean {
     this.#events.push(event);
     this.#length += event.data.length;
@@ -124,7 +127,10 @@ class Inbox {
     return this.#events.length < WAITING_EVENTS_MAX && this.#length < WAITING_LENGTH_MAX;
   }
 
-  /** Nothing more comes: for `end`, or, without one, since the caller is too slow for the others. */
+  /**
+   * Closes the buffer with the error `end`, or without one if the watch is too slow and must
+   * rejoin.
+   */
   close(end?: unknown): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -132,7 +138,10 @@ class Inbox {
     this.#wake();
   }
 
-  /** What has come, when there is something; undefined if the watch has to join again. Throws what ended it. */
+  /**
+   * Waits for events and returns all of them. Returns undefined if the watch must rejoin, and
+   * throws the error that ended the stream.
+   */
   async take(): Promise<ServerEvent[] | undefined> {
     while (this.#events.length === 0 && !this.#isOver) {
       await new Promise<void>((resolve) => this.#wake = resolve);
@@ -148,11 +157,11 @@ class Inbox {
     return undefined;
   }
 
-  /** Set by the stream: something was taken. */
+  /** Callback by which the stream learns that the buffer was drained. */
   onTaken: () => void = () => {};
 }
 
-/** One connection, and the watches on it by name. */
+/** One event stream connection, and the watches on it by name. */
 class Stream {
   readonly #node: PooledNode;
   readonly #fetch: typeof fetch;
@@ -160,10 +169,12 @@ class Stream {
   readonly #onEnd: () => void;
   readonly #connection = new AbortController();
   readonly #inboxes = new Map<string, Inbox>();
-  /** By which the node knows it; undefined if it carries one watch only, or did not begin. */
+  /**
+   * Stream ID that the node assigned. Undefined if the stream is not multiplexed or failed to open.
+   */
   readonly #id: Promise<string | undefined>;
   #named: (id: string | undefined) => void = () => {};
-  /** Why it did not begin, if the connection failed. */
+  /** Connection error that prevented the stream from opening. */
   #failure: unknown;
   #proceed = () => {};
   #isOver = false;
@@ -177,8 +188,9 @@ class Stream {
   }
 
   /**
-   * Connects for a first watch; without a name it stays the only one. Undefined if the node knows no names. Throws its
-   * refusal, or what the connection threw.
+   * Opens the stream with its first watch. Without `name`, the stream is not multiplexed. Returns
+   * undefined if the node does not support names. Throws the node's rejection or the connection
+   * error.
    */
   async begin(
     wish: WantedWatch,
@@ -216,10 +228,13 @@ class Stream {
     }
   }
 
-  /** Adds a watch. Undefined if that is not possible here. Throws the node's refusal, or what the connection threw. */
+  /**
+   * Adds a watch, or returns undefined if this stream cannot take it. Throws the node's rejection
+   * or the connection error.
+   */
   async join(wish: WantedWatch, name: string): Promise<Inbox | undefined> {
     const id = await this.#id;
-    // What befell the connection befalls all that wait for it; a refusal was the first watch's own.
+    // A connection error affects every waiting watch, but a rejection applies only to the first.
     if (this.#failure !== undefined) throw this.#failure;
     if (id === undefined || this.#isOver) return undefined;
     const inbox = this.#add(name);
@@ -250,11 +265,11 @@ class Stream {
     return inbox;
   }
 
-  /** The caller wants no more of this watch. */
+  /** Removes a watch, and asks the node to stop sending its events. */
   #leave(name: string): void {
     this.#inboxes.get(name)?.close(new StreamEnd("the watch was closed"));
     if (!this.#drop(name) || this.#isOver) return;
-    // Those that are closed together end the stream, and need no word each.
+    // Defer the request: if all watches close in this turn, closing the stream is enough.
     queueMicrotask(async () => {
       const id = await this.#id;
       if (this.#isOver) return;
@@ -263,7 +278,10 @@ class Stream {
     });
   }
 
-  /** Whether there was a watch of that name. The stream ends with the last one. */
+  /**
+   * Removes a watch locally and returns whether it existed. Removing the last one closes the
+   * stream.
+   */
   #drop(name: string): boolean {
     const was = this.#inboxes.delete(name);
     if (was && this.#inboxes.size === 0) {
@@ -294,7 +312,7 @@ class Stream {
     let end: unknown;
     try {
       while (!this.#isOver) {
-        // A watch that is alone is read for as fast as its caller takes it.
+        // With a single watch, apply backpressure: read only after its buffer is drained.
         while (this.#inboxes.size === 1 && ![...this.#inboxes.values()][0].isEmpty) {
           await new Promise<void>((resolve) => this.#proceed = resolve);
         }

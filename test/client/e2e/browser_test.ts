@@ -1,4 +1,4 @@
-// The SDK in a browser: a page of another origin, which the nodes were told about, uses a cluster.
+// Runs the SDK in a browser, from an origin that the nodes allow with `--cors-origin`.
 
 import { assertEquals } from "@std/assert";
 import { bundleClient } from "../../../scripts/build_client.ts";

@@ -1,4 +1,4 @@
-// Locks, elections and queues on a real cluster: one holder at a time, tokens that grow, work that is not lost.
+// Checks locks, elections, counters, leases and queues on a real cluster.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { connect, type Entry } from "../../../src/client/mod.ts";
@@ -39,13 +39,13 @@ Deno.test("a holder that is gone is followed when its time is over, and one that
   const gone = await connect(http);
   const first = await gone.lock("job", { ttlMs: 2000 });
   await assertRejects(() => kv.lock("job", { timeoutMs: 1000 }), DOMException);
-  // As if its process had died: nothing renews the lock any more.
+  // Simulate a crash: nothing renews the lock after this.
   await gone.close();
   await using second = await kv.lock("job");
   assert(second.token > first.token);
   await until("the lost holder knows", 5000, () => first.signal.aborted);
   assertEquals(second.signal.aborted, false);
-  // A client that deletes the key ends the lock; its holder is told at the next renewal.
+  // Deleting the key revokes the lock. The holder finds out at its next renewal.
   await using short = await kv.lock("other", { ttlMs: 2000 });
   await kv.delete(short.key);
   await until("the holder knows", 5000, () => short.signal.aborted);
@@ -55,7 +55,7 @@ Deno.test("a client whose connection ends while it waits leaves the line at once
   await using kv = await connect(http);
   await using _held = await kv.lock("left");
   const leaving = await connect(http);
-  // By its time alone, its place would stay for an hour.
+  // The TTL alone would keep the waiter for an hour.
   const waiting = assertRejects(() => leaving.lock("left", { ttlMs: 3_600_000 }), Error, "closed");
   const inLine = async (count) => await kv.count({ prefix: "{lock/left}" }) === count;
   await until("it stands in line", 5000, () => inLine(2));
@@ -124,7 +124,7 @@ Deno.test("kv incr, lock and elect", async () => {
 Deno.test("kv lock runs another program's command line as it stands", async () => {
   const kv = (...args) => run(args, { env: { PONTOON_ENDPOINTS: http } });
   const test = (...args) => kv("lock", ...args);
-  // -v, -o and -e are options of kv, too.
+  // `-v`, `-o` and `-e` are also options of `kv`.
   assertEquals((await test("job", "grep", "-v", "-e", "x", "/dev/null")).code, 1);
   assertEquals((await test("-vo", "json", "job", "sh", "-c", "exit 7")).code, 7);
   assertEquals((await test("job", "--wait", "9m", "sh", "-c", "exit 6")).code, 6);
@@ -135,7 +135,7 @@ Deno.test("kv lock runs another program's command line as it stands", async () =
 Deno.test("kv lock passes signals on, and holds the lock until all that was started has ended", async () => {
   await using client = await connect(http);
   const dir = await Deno.makeTempDir();
-  // The shell ends at once; what it has started takes its time.
+  // The shell exits immediately, but its child takes longer.
   const job = `(trap 'sleep 0.4; echo done > ${dir}/job; exit' TERM; touch ${dir}/on
     while :; do sleep 0.05; done) & wait`;
   const { promise: started, resolve } = Promise.withResolvers();

@@ -1,5 +1,5 @@
-// The SDK on a cluster and Deno KV, the baseline, agree on random sequences of get, set, delete, check and
-// list. Keys share a hash tag, so that one atomic operation may span them, as in Deno KV.
+// Differential test of the SDK against Deno KV, with random sequences of get, set, delete, check
+// and list. All keys share a hash tag, so they are in one partition.
 
 import { seededRandom } from "../../../chaos/random.ts";
 import { assertEquals } from "@std/assert";
@@ -11,14 +11,17 @@ const ROUNDS = 12;
 const STEPS = 60;
 const KEYS = 8;
 
-/** What both must be able to do; results in a form that compares. */
+/** Common interface of both stores, with directly comparable results. */
 interface Subject {
   get(key: string): Promise<unknown>;
   set(key: string, value: unknown): Promise<void>;
   delete(key: string): Promise<void>;
-  /** Remembers what `key` is now, for a later check. */
+  /** Records the current version of `key` for a later check. */
   remember(key: string): Promise<void>;
-  /** Checks what was remembered of `checked`, then sets and deletes. Whether it was done. */
+  /**
+   * Atomically checks the recorded versions of `checked`, then sets and deletes. Returns whether it
+   * committed.
+   */
   commit(
     checked: readonly string[],
     set: readonly [string, unknown][],
@@ -97,7 +100,7 @@ function onDeno(kv: Deno.Kv): Subject {
   };
 }
 
-/** One step at both; the results must be equal. */
+/** Runs one random step on both stores and asserts equal results. */
 async function step(below: (n: number) => number, both: readonly Subject[]): Promise<string> {
   const key = () => `${"ab"[below(2)]}${below(KEYS)}`;
   const value = () =>
@@ -131,7 +134,7 @@ async function step(below: (n: number) => number, both: readonly Subject[]): Pro
     const checked = [...new Set([key(), key()])];
     const set: [string, unknown][] = [[key(), value()], [key(), value()]];
     const deleted = below(2) === 0 ? [key()] : [];
-    // Deno KV leaves open what wins if one key is both set and deleted.
+    // Deno KV does not define the result of setting and deleting one key in the same commit.
     const distinct = new Map(set.filter(([k]) => !deleted.includes(k)));
     for (const k of checked) await run(`remember ${k}`, (subject) => subject.remember(k));
     const between = below(3) === 0 ? checked[0] : undefined;

@@ -1,5 +1,5 @@
-// A cluster for the SDK without sockets or processes: the real HTTP layer over the real state machine, behind
-// a `fetch` with several addresses. Requests can be refused, lost on their way there or on their way back.
+// In-process cluster for SDK tests: the real HTTP layer and state machine behind a fake `fetch`
+// with several addresses. Tests can inject rejections, lost requests and lost responses.
 
 import { connect, type ConnectOptions, type Kv } from "../../src/client/mod.ts";
 import type { ClusterDocument } from "../../src/client/calls/routing.ts";
@@ -8,14 +8,17 @@ import { Level } from "../../src/base/levels.ts";
 import { PARTITION } from "../http/fake_node.ts";
 import { Api } from "../http/harness.ts";
 
-/** What befalls a request. `before`: it never arrives. `after`: it is carried out, its answer is lost. */
+/**
+ * Fault to inject. `before` loses the request, `after` executes it and loses the response, and a
+ * `Response` is returned instead of executing it.
+ */
 export type Fate = "before" | "after" | Response | undefined;
 
-/** A request as a node saw it. */
+/** A request that a node received. */
 export interface Seen {
   readonly node: number;
   readonly method: string;
-  /** Path and query. */
+  /** Path and query string. */
   readonly target: string;
   readonly headers: Headers;
 }
@@ -23,7 +26,7 @@ export interface Seen {
 const JSON_HEADERS = { "content-type": "application/json" };
 const PROBLEM_HEADERS = { "content-type": "application/problem+json" };
 
-/** A problem document as an answer. */
+/** Builds an error response with problem details. */
 export function problemAnswer(
   status: number,
   code: string,
@@ -39,25 +42,25 @@ export function problemAnswer(
 }
 
 export class FakeCluster {
-  /** Nodes "http://n1:1", "http://n2:1" … */
+  /** Node URLs: `http://n1:1`, `http://n2:1` and so on. */
   readonly urls: readonly string[];
   readonly api: Api;
-  /** Which node leads every partition, from 0. */
+  /** Zero-based index of the node that leads every partition. */
   leader = 0;
   epoch = 1;
   readonly down = new Set<number>();
-  /** Nodes whose own address swallows every request: it leads nowhere from here. */
+  /** Nodes whose advertised address silently drops every request. */
   readonly hidden = new Set<number>();
-  /** Further addresses, and the node that each leads to. */
+  /** Proxy addresses, and the node that each forwards to. */
   readonly entrances = new Map<string, number>();
-  /** Requests for data, in order; asking for the map is not one. */
+  /** Requests received, in order, except those for the cluster map. */
   readonly seen: Seen[] = [];
   mapRequests = 0;
-  /** Of all nodes: from Level.Calls on, small calls travel together. */
+  /** Feature level of the cluster. At `Level.Calls` and above, the SDK batches small calls. */
   level: number = Level.First;
-  /** Decides what befalls a request that has arrived at a node that is up. */
+  /** Chooses the fault for each request that reaches a running node. */
   fate: (seen: Seen) => Fate | Promise<Fate> = () => undefined;
-  /** Requests being carried out. */
+  /** Number of requests in progress. */
   inside = 0;
   insideMax = 0;
 
@@ -70,12 +73,12 @@ export class FakeCluster {
     options: ConnectOptions = {},
     urls: readonly string[] = this.urls,
   ): Promise<Kv> {
-    // On a busy machine that takes longer than a call may.
+    // Load the routes first, because on a busy machine loading them can exceed a call's timeout.
     await preloadSchemaRoutes();
     return await connect(urls, { timeoutMs: 2000, fetch: this.fetch, ...options });
   }
 
-  /** What `GET /cluster` says. */
+  /** Returns the response body of `GET /cluster`. */
   map(): ClusterDocument {
     const members = this.urls.map((url, i) => ({
       nodeId: `id${i + 1}`,
@@ -93,7 +96,7 @@ export class FakeCluster {
     };
   }
 
-  /** Stands in for the runtime's. */
+  /** Replacement for the runtime's `fetch`. */
   readonly fetch = async (input: RequestInfo | URL, init: RequestInit = {}): Promise<Response> => {
     const url = String(input);
     const start = url.indexOf("/", "http://".length);
@@ -148,7 +151,7 @@ export class FakeCluster {
   }
 }
 
-/** What a socket would do: the answer of a request that is given up never comes. */
+/** Rejects with the signal's reason if it aborts before the response arrives, as `fetch` does. */
 function orAborted(answer: Promise<Response>, signal?: AbortSignal | null): Promise<Response> {
   if (!signal) return answer;
   return new Promise((resolve, reject) => {
@@ -158,7 +161,7 @@ function orAborted(answer: Promise<Response>, signal?: AbortSignal | null): Prom
   });
 }
 
-/** Resolves when it is opened: holds requests back for as long as a test wants. */
+/** Barrier that blocks requests until the test opens it. */
 export class Gate {
   readonly #promise: Promise<void>;
   open!: () => void;
@@ -167,7 +170,7 @@ export class Gate {
     this.#promise = new Promise((resolve) => this.open = resolve);
   }
 
-  /** As a fate: nothing befalls the request, once the gate is open. */
+  /** Waits until the gate opens, and then lets the request through. Use it as `fate`. */
   async pass(): Promise<Fate> {
     await this.#promise;
     return undefined;

@@ -1,5 +1,6 @@
-// Random misfortune: requests and answers lost, refusals, changes of leader, nodes down. Whatever happens,
-// what the SDK says is true: a write that it calls done was done once, one that it calls not done was not.
+// Randomized fault test with lost requests and responses, rejections, leader changes and node
+// failures. A successful write must be applied exactly once, and a write with outcome `none` must
+// not be applied.
 
 import { seededRandom } from "../../chaos/random.ts";
 import { assert, assertEquals } from "@std/assert";
@@ -12,7 +13,7 @@ const SEEDS = 6;
 const WORKERS = 8;
 const WRITES = 12;
 
-/** Half of all requests meet with something. */
+/** Injects a fault into half of all requests. */
 function misfortune(cluster: FakeCluster, random: () => number): Fate {
   const dice = random();
   if (dice < 0.08) cluster.leader = Math.floor(random() * 3);
@@ -41,7 +42,7 @@ async function outcomesAreTrue(level: number): Promise<void> {
     const random = seededRandom(seed);
     const cluster = new FakeCluster();
     cluster.level = level;
-    // Short, so that some calls meet their deadline.
+    // Use short timeouts, so that some calls reach their deadline.
     await using kv = await cluster.connect({ timeoutMs: 150, attemptTimeoutMs: 50 });
     cluster.fate = () => misfortune(cluster, random);
     const said = new Map<string, keyof typeof outcomes>();
@@ -52,7 +53,7 @@ async function outcomesAreTrue(level: number): Promise<void> {
           const result = i % 2 === 0
             ? await kv.set(key, i, { ifRevision: 0 })
             : await kv.atomic().check({ key, revision: 0 }).set(key, i).commit();
-          // Done a second time, it would meet what it did the first time.
+          // A second execution would conflict with the first.
           assertEquals(result.ok, true, `seed ${seed}: ${key} was done twice`);
           said.set(key, "done");
         } catch (error) {

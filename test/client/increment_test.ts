@@ -1,4 +1,5 @@
-// Counters of the SDK: exact numbers, and once however often an answer is lost.
+// Checks increments and transaction results: exact 64-bit values, applied once despite lost
+// responses.
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { PontoonError } from "../../src/client/mod.ts";

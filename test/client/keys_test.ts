@@ -1,4 +1,4 @@
-// Keys and values go to the cluster and come back as they were, whatever is in them.
+// Property tests that arbitrary keys and values round-trip through the SDK and the cluster.
 
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import fc from "fast-check";
@@ -9,10 +9,10 @@ import { FakeCluster } from "./fake_cluster.ts";
 import { testSeed } from "../support/seed.ts";
 
 const RUNS = 300;
-/** Printed by fast-check when a property fails; `{ seed }` replays it. */
+/** Seed that fast-check prints on failure, so that the run can be replayed. */
 const seed = testSeed();
 
-/** The key that a node reads out of a URL, as the URL reaches it. */
+/** Decodes the key from a request target, as a node would. */
 function keyOfTarget(target: string): string {
   const { pathname, search } = new URL(`http://n1:1${target}`);
   assertEquals(pathname + search, target, "the URL parser changes the target");

@@ -1,4 +1,4 @@
-// The SDK's locks: what a handover costs, and nodes that can't keep a client waiting.
+// Checks the SDK's locks: requests per handover, FIFO order, and clusters without long polls.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { NEWEST_LEVEL } from "../../src/base/levels.ts";
@@ -7,7 +7,10 @@ import { FakeCluster } from "./fake_cluster.ts";
 
 const NAME = "job";
 
-/** Of today's nodes, whose time runs; lists all that they are asked, whatever travels with it. */
+/**
+ * Fake cluster at the newest feature level with a running clock. It records the target of each
+ * batched call.
+ */
 class Cluster extends FakeCluster implements Disposable {
   readonly asked: string[] = [];
   override level = NEWEST_LEVEL;
@@ -28,7 +31,7 @@ class Cluster extends FakeCluster implements Disposable {
   }
 }
 
-/** Resolves when `count` places stand in line. */
+/** Resolves when the wait queue has `count` entries. */
 async function inLine({ api }: FakeCluster, count: number): Promise<void> {
   while (api.node.store.size < count) await new Promise((resolve) => setTimeout(resolve, 1));
 }
@@ -92,7 +95,7 @@ Deno.test("a client whose place was given up while it waited takes another one",
   const first = await kv.lock(NAME);
   const next = kv.lock(NAME);
   await inLine(cluster, 2);
-  // As a node does that takes it for dead.
+  // Remove the entry, as a node does when the waiter disconnects.
   const [, { key }] = await Array.fromAsync(kv.list({ prefix: "{lock/job}/" }));
   await kv.delete(key);
   await first.release();

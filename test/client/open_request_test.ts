@@ -1,4 +1,5 @@
-// The request that stays open for many lines: over real sockets, and what keeps it from being used.
+// Checks the long-lived `POST /calls` stream over real sockets, and the fallback to separate
+// requests.
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
@@ -6,7 +7,7 @@ import { OpenRequest } from "../../src/client/calls/open_request.ts";
 import { connect } from "../../src/client/mod.ts";
 import { Api } from "../http/harness.ts";
 
-/** A node on a port of its own; `open`: what it does with requests that stay open. */
+/** Starts a node on a free port. `open` handles streaming requests. */
 function serve(open: (request: Request, api: Api) => Response | Promise<Response>) {
   const api = new Api();
   api.node.level = Level.Calls;
@@ -43,7 +44,7 @@ Deno.test("calls go over one request once the node has answered it, and by new o
   const before = seen.lines;
   for (const end = i + 20; i < end; i++) assertEquals((await call(i)).value, i);
   assertEquals([seen.lines, seen.open], [before, 1]);
-  // The node stops and comes back.
+  // Simulate a restart of the node.
   for (const stop of api.node.stopListeners) stop();
   await new Promise((resolve) => setTimeout(resolve, 50));
   for (const end = i + 5; i < end; i++) assertEquals((await call(i)).value, i);
@@ -65,7 +66,10 @@ Deno.test("where something holds open requests back, or answers them in its own 
   }
 });
 
-/** A server that takes one connection, and sends `answer` byte by byte; what it was sent comes with `received`. */
+/**
+ * Starts a server that accepts one connection and sends `answer` byte by byte. `received` returns
+ * its input.
+ */
 function trickle(answer: string) {
   const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   let received = "";

@@ -1,4 +1,4 @@
-// Checks that a client observes its own operations in order, in batches and through copies.
+// Checks that a client observes its own operations in order, in batches and through caches.
 
 import { assert, assertEquals } from "@std/assert";
 import { Api } from "../http/harness.ts";

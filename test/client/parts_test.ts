@@ -1,4 +1,5 @@
-// The parts of the client one by one: session window, map, pool, race, verdicts, event parser.
+// Unit tests of the SDK's internals: JSON slicing, session, routing, node pool, hedging, retry
+// policy, SSE parser, batch ordering and timers.
 
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import fc from "fast-check";
@@ -33,7 +34,7 @@ Deno.test("memberSlices() and elementSlices() find what JSON.parse() does, in an
   assertEquals(memberText('{"v":1,"w":12345678901234567890}', "w"), "12345678901234567890");
 });
 
-/** The member's text, checked to mean `value`. */
+/** Returns a field's JSON source, after asserting that it parses to `value`. */
 function textOfMember(text: string, name: string, value: unknown): string {
   const { start, end } = memberSlices(text).get(name)!;
   const part = text.slice(start, end);
@@ -131,7 +132,7 @@ Deno.test("NodePool prefers the nearest that answers, and spares what failed", (
 Deno.test("NodePool finds a near node again that was slow at first", () => {
   const pool = new NodePool(["near:1", "far:1"]);
   const [near, far] = ["http://near:1", "http://far:1"].map((url) => pool.at(url));
-  near.answered(150, 0); // it was busy
+  near.answered(150, 0); // The node was busy.
   far.answered(90, 0);
   assertEquals(pool.nearest([near, far], 0, new Set()), far);
   near.answered(2, 0);
@@ -222,7 +223,7 @@ Deno.test("roundsOf() lets operations on one key wait for each other only where 
     roundsOf(operations, operations.map(({ key }) => String(key)));
   assertEquals(rounds(put(), { ...put(), key: "b" }, get), [0, 0, 1]);
   assertEquals(rounds(get, get, put(), get, get), [0, 0, 1, 2, 2]);
-  // However many there are, only the last one has to be the last.
+  // In a run of unconditional puts, only the last one must wait.
   assertEquals(rounds(put(), put(), put(), put(), get), [0, 0, 0, 1, 2]);
   assertEquals(rounds(put(0), put(7), { op: "delete", key: "a" }), [0, 1, 2]);
 });

@@ -1,4 +1,4 @@
-// Clusters of which a client reaches some addresses only: through a tunnel, with members that are gone.
+// Checks clients that can reach only some addresses, because of a tunnel or failed members.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { PontoonError } from "../../src/client/mod.ts";
@@ -66,7 +66,7 @@ Deno.test("a node that looks for a leader to the end says so before the client g
 
 Deno.test("a write without a condition has no conflict to look for", async () => {
   await using kv = await new FakeCluster().connect();
-  // Type-checked: neither result is a union here.
+  // This compiles only if neither result is a union.
   const { created } = await kv.set("a", "x", { ttlMs: 1000 });
   const { deleted } = await kv.delete("a");
   assertEquals([created, deleted], [true, true]);

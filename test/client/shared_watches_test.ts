@@ -1,4 +1,5 @@
-// The watches of one client: how many connections they take, and what becomes of them where they can't share one.
+// Checks that a client's watches share one connection per node, and the fallback to separate
+// streams.
 
 import { assert, assertEquals } from "@std/assert";
 import type { Kv, KvWatch } from "../../src/client/mod.ts";
@@ -12,7 +13,7 @@ function newCluster(): FakeCluster {
   return new FakeCluster(1, new Api(new SeededRandom(1)));
 }
 
-/** How often each method was used on /watch. */
+/** Counts the requests to `/watch` by method. */
 function calls({ seen }: FakeCluster): Record<string, number> {
   const counts: Record<string, number> = {};
   for (const { method, target } of seen) {
@@ -31,7 +32,7 @@ async function keysOf(watch: KvWatch<unknown>, count: number): Promise<string[]>
   return keys;
 }
 
-/** Watches ten prefixes, writes to each, and sees that each watch is told of its own keys. */
+/** Watches ten prefixes, writes to each, and asserts that each watch gets only its own keys. */
 async function watchTen(kv: Kv): Promise<KvWatch<unknown>[]> {
   const watches = PREFIXES.map((prefix) => kv.watch({ prefix }));
   await Promise.all(watches.map(({ ready }) => ready));
@@ -46,7 +47,7 @@ Deno.test("ten watches of a client take one connection to a node", async () => {
   await using kv = await cluster.connect();
   const watches = await watchTen(kv);
   assertEquals(calls(cluster), { GET: 1, POST: 9 });
-  // The stream goes on without those that end, the first one included.
+  // The stream stays open when watches close, even the one that opened it.
   for (const watch of watches.slice(0, 5)) watch.close();
   await kv.set("p9/c", 1);
   assertEquals(await keysOf(watches[9], 1), ["p9/c"]);

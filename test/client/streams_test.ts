@@ -1,4 +1,5 @@
-// Lists, watches and batches against scripted answers: pages, reconnects, cursors, single outcomes.
+// Checks lists, watches and batches against scripted responses: paging, reconnects, cursors and
+// outcomes.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { PontoonError, type WatchEvent } from "../../src/client/mod.ts";
@@ -14,7 +15,7 @@ function parametersOf({ target }: Seen): URLSearchParams {
   return new URL(`http://x${target}`).searchParams;
 }
 
-/** Answers GET /keys from ten keys; cursors are the index to go on from. */
+/** Serves `GET /keys` from ten keys. The cursor is the index of the next key. */
 function pages(seen: Seen): Response {
   const parameters = parametersOf(seen);
   const start = Number(parameters.get("cursor") ?? 0);
@@ -92,7 +93,7 @@ Deno.test("list() that goes on with a wrong cursor is refused", async () => {
   assertEquals((await assertRejects(first, PontoonError)).code, "invalid-cursor");
 });
 
-/** One event as GET /watch sends it. */
+/** Formats an event as `GET /watch` sends it. */
 function sse(event: string, id: string | undefined, data: unknown): string {
   return `event: ${event}\n${id === undefined ? "" : `id: ${id}\n`}data: ${
     JSON.stringify(data)

@@ -1,4 +1,5 @@
-// The SDK's locks, elections, queues and rate limits with a token that is limited to a prefix.
+// Checks the SDK's locks, queues and rate limits with a bearer token that is restricted to a
+// prefix.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { utf8Bytes } from "../../src/base/bytes.ts";

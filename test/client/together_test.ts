@@ -1,4 +1,5 @@
-// Calls that travel together: what goes into one request, and that each keeps what is its own.
+// Checks request batching: which calls share a request, and that each keeps its own deadline and
+// result.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
@@ -11,7 +12,7 @@ function newCluster(): FakeCluster {
   return cluster;
 }
 
-/** A cluster, a client and the calls of each request: METHOD TARGET. */
+/** Returns a cluster, a client, and the calls of each batch as `METHOD TARGET`. */
 async function start(options: ConnectOptions = {}) {
   const cluster = newCluster();
   const lines: string[][] = [];
@@ -71,7 +72,7 @@ Deno.test("a line whose answer was lost is sent again, and each of its writes ta
 Deno.test("a call may take the other way when it is tried again: it is the same request", async () => {
   const { cluster, kv } = await start();
   const seen: string[] = [];
-  // A proxy that lets no line through once the first one was carried out.
+  // Lose the response to the first batch.
   cluster.fate = ({ target }) => {
     seen.push(target);
     return seen.length === 1 ? "after" : undefined;
@@ -90,7 +91,7 @@ Deno.test("a call may take the other way when it is tried again: it is the same 
   await kv.close();
 });
 
-/** The calls of the last line while `work` ran, and their session. */
+/** Runs `work`, and returns the calls and the session of the last batch. */
 async function withSessionOf(cluster: FakeCluster, work: () => Promise<unknown>) {
   const { fetch } = cluster.api.app;
   let last = { calls: [] as unknown[][], session: "" };
@@ -134,7 +135,7 @@ Deno.test("long values go by themselves, either way", async () => {
   assertEquals(lines, [["PUT /key/short"]]);
   const [entry, other] = await Promise.all([kv.get("long"), kv.get("short")]);
   assertEquals([entry.value === long, other.value], [true, "x"]);
-  // The node did not put it among the others' answers.
+  // The node left the large value out of the batch, so the client fetched it separately.
   assertEquals(cluster.seen.filter(({ method }) => method === "GET").length, 1);
   await kv.close();
 });
@@ -145,7 +146,7 @@ Deno.test("a write whose cluster takes lines by now is sent again as it was", as
   const { mapRequests } = cluster;
   cluster.level = Level.Calls;
   cluster.epoch++;
-  // Until the client has learnt of it, and once more.
+  // Lose responses until the client has refreshed its map, and then twice more.
   let left = 2;
   cluster.fate = () => cluster.mapRequests === mapRequests || left-- > 0 ? "after" : undefined;
   const writing = kv.set("a", 1, { ifRevision: 0 });
@@ -242,6 +243,6 @@ Deno.test("a call that was given up before it left keeps no program alive", {
   const call = kv.get("a", { signal: stop.signal });
   stop.abort();
   await assertRejects(() => call, PontoonError, "aborted");
-  // The client stays open: a timer that still runs then fails the test.
+  // The client stays open, so the sanitizer fails the test if a timer is still pending.
   await new Promise((resolve) => setTimeout(resolve, 150));
 });

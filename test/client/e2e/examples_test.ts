@@ -1,4 +1,4 @@
-// The SDK's example programs run as their pages say, on one cluster.
+// Runs the SDK's example programs against one cluster, as their header comments describe.
 
 import { assert, assertEquals } from "@std/assert";
 import { bundleClient } from "../../../scripts/build_client.ts";
@@ -11,12 +11,12 @@ import { lacks } from "../../support/needs.ts";
 
 const EXAMPLES = new URL("../../../src/client/examples/", import.meta.url);
 
-/** Where live.html comes from. */
+/** Port from which `live.html` is served. */
 const [pagePort] = freePorts(1);
 const origin = `http://127.0.0.1:${pagePort}`;
 const cluster = TestCluster.start({ nodes: 1, flags: ["--cors-origin", origin] });
 const url = `http://${cluster.nodes[0].http}`;
-/** The package that the examples import. */
+/** Directory with the npm package that the examples import. */
 const dir = Deno.makeTempDirSync({ prefix: "pontoon-example-" });
 const sdk = `${dir}/node_modules/pontoon`;
 await bundleClient(sdk);

@@ -1,4 +1,5 @@
-// The npm package: built, installed and used by a program in Node, and checked by TypeScript as its users see it.
+// Builds the npm package, runs a Node program against it, and type-checks a program that imports
+// it.
 
 import { assertEquals } from "@std/assert";
 import { buildClient } from "../../../scripts/build_client.ts";
@@ -52,7 +53,7 @@ for await (const event of kv.watch<number>({ prefix: "n" })) {
 }
 `;
 
-/** A folder with the package installed in it. */
+/** Directory in which the package is installed. */
 const dir = Deno.makeTempDirSync({ prefix: "pontoon-client-" });
 await buildClient(`${dir}/node_modules/pontoon-client`);
 Deno.writeTextFileSync(`${dir}/package.json`, '{"type":"module"}');

@@ -1,4 +1,5 @@
-// One program, written against the first releases: with their SDK and this cluster, and with this SDK and their cluster.
+// Compatibility test. Runs one program with an old SDK against the current cluster, and with the
+// current SDK against an old cluster.
 
 import { assert, assertEquals } from "@std/assert";
 import { connect, type Kv } from "../../../src/client/mod.ts";
@@ -52,7 +53,7 @@ const EXPECTED = [
   true,
 ];
 
-/** A lock that `holder` has, and `waiter` after it. */
+/** Hands a lock over from `holder` to `waiter`. */
 async function passLock(holder: Kv, waiter: Kv): Promise<void> {
   const held = await holder.lock("job");
   const next = waiter.lock("job");
@@ -82,7 +83,7 @@ for (const name of RELEASES) {
         const sdk = await import(`file://${dir}/src/client/mod.ts`);
         await using earlier = await sdk.connect(now.nodes[0].http);
         assertEquals(await program(earlier), EXPECTED, "the release's SDK, this cluster");
-        if (earlier.lock === undefined) return; // the first release has none
+        if (earlier.lock === undefined) return; // The first release has no locks.
         await using current = await connect(now.nodes[0].http);
         await passLock(earlier, current);
         await passLock(current, earlier);

@@ -1,5 +1,5 @@
-// A program on the SDK while its cluster is restarted node by node, and then loses a node for good: no caller
-// sees an error, every increment counts once, and the history is linearizable.
+// Runs an SDK workload through a rolling restart, a node failure and membership changes. No call
+// may fail, every increment must count once, and the history must be linearizable.
 
 import { assert, assertEquals } from "@std/assert";
 import { check, kv as kvModel, type Operation } from "../../../checker/mod.ts";
@@ -13,10 +13,10 @@ const REGISTERS = 24;
 const COUNTERS = 8;
 const PAUSE_MS = 100;
 const EXIT_TIMEOUT_MS = 30_000;
-/** Replicas move one after the other. */
+/** Timeout for membership changes, which move replicas one at a time. */
 const MOVE_TIMEOUT_MS = 60_000;
 
-/** What the workers did, in the order in which this one process saw it. */
+/** Records the workers' operations in real-time order, for the linearizability check. */
 class Recorder {
   readonly operations: Operation[] = [];
   #sequence = 0;
@@ -58,7 +58,7 @@ function read(kv: Kv, recorder: Recorder, process: number, key: string) {
   );
 }
 
-/** One worker; returns how many increments it made. */
+/** Runs one worker, and returns its number of successful increments per counter. */
 async function work(
   kv: Kv,
   recorder: Recorder,
@@ -93,7 +93,7 @@ async function work(
 Deno.test("64 workers see no error through a rolling restart and the loss of a node", async () => {
   await using cluster = TestCluster.start({ nodes: 3, flags: ["--partitions", "4"] });
   await cluster.ready();
-  // One seed: the others are found by the map.
+  // Use one seed, so that the client must discover the other nodes.
   await using kv = await connect(cluster.nodes[0].http);
   const recorder = new Recorder();
   let stopped = false;
@@ -167,7 +167,8 @@ Deno.test("a client goes on while its cluster grows, and loses the node it was c
         return members.map(({ name }) => name);
       };
       await until("n4 is a member", EXIT_TIMEOUT_MS, async () => (await names()).includes("n4"));
-      // Refused until the new node is known to be well: it is to take over.
+      // The removal is rejected until the new node, which takes over the replicas, is known to be
+      // healthy.
       await until(
         "the removal is accepted",
         MOVE_TIMEOUT_MS,

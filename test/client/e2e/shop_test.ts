@@ -1,5 +1,5 @@
-// The shop of the SDK's page, open while its cluster loses a node again and again: nothing is sold twice or out of thin
-// air, no order is half done, and the books add up at every moment.
+// Runs the shop example while nodes are killed and restarted. Stock must never be oversold, no
+// order may be partly applied, and every audit must balance.
 
 import { assert, assertEquals } from "@std/assert";
 import { connect } from "../../../src/client/mod.ts";

@@ -1,5 +1,5 @@
-// Watches, lists and batches on a real cluster: nothing is missed and nothing comes twice, whatever happens to
-// the node that serves them.
+// Checks watches, lists and stale reads on a real cluster. Events must be neither lost nor
+// duplicated, even if the serving node is killed.
 
 import { assert, assertEquals } from "@std/assert";
 import { connect } from "../../../src/client/mod.ts";
@@ -14,7 +14,7 @@ Deno.test("a watch goes on across the kill of the node that serves it", async ()
   await using cluster = TestCluster.start({ nodes: 3, flags: ["--partitions", "4"] });
   await cluster.ready();
   await using kv = await connect(cluster.nodes.map(({ http }) => http));
-  // Its own client, so that what it connects to is known.
+  // Use a separate client, to record which node the watch connects to.
   await using watcher = await connect(cluster.nodes.map(({ http }) => http), {
     fetch: (input, init) => {
       if (String(input).includes("/watch?")) urls.push(String(input));
@@ -89,7 +89,7 @@ Deno.test("a list and the watch behind it miss nothing; a watch resumes by its c
   for await (const { key, value } of list) {
     listed.push(key);
     assertEquals(value.key, key);
-    // Changed while the list is under way, before and after the place it has reached.
+    // Change keys during the list, both before and after its current position.
     if (listed.length === 100) {
       await kv.set("k/000", "changed");
       await kv.delete("k/299");

@@ -56,7 +56,12 @@ export {
 export { multiRegister } from "./models/multi_register.ts";
 export { casRegister, register } from "./models/register.ts";
 export { check, type CheckOptions, type Progress } from "./check.ts";
-export { findFlaw, type Flaw } from "./search/verify.ts";
+export {
+  findFlaw,
+  findFlaw as verifyLinearization,
+  type Flaw,
+  type Flaw as Violation,
+} from "./search/verify.ts";
 export { describeOperation } from "./verdict/explain.ts";
 export type {
   Counterexample,
@@ -80,6 +85,7 @@ export {
   type WatchedEvent,
   type WatchedWrite,
   type WatchFlaw,
+  type WatchFlaw as WatchViolation,
   type WatchFlawKind,
   type WatchOptions,
   type WatchPosition,
@@ -99,6 +105,7 @@ export {
   type Remark,
   type Step,
   type ToldTransaction,
+  type ToldTransaction as TransactionSummary,
   TRANSACTION_MODELS,
   type TransactionEvent,
   type TransactionInput,

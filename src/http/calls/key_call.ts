@@ -84,7 +84,7 @@ function beginGet(
 ): KeyCall | undefined {
   const { key, parameters } = parseTarget(path, query, GET_PARAMETERS);
   const isPlain = query === "" ||
-    !["raw", "limit", "after", "moment"].some((name) => parameters.has(name));
+    !["raw", "limit", "after", "snapshot", "moment"].some((name) => parameters.has(name));
   if (!isPlain || !gate.isFree("read", key)) return undefined;
   const bounds = consistencyOf(parameters, headers?.minApplied);
   const answer = bounds === undefined

@@ -118,12 +118,19 @@ export const LevelSchema = z.strictObject({
 }).openapi("LevelChange");
 
 export const CopiesSchema = z.strictObject({
-  copies: z.int().min(1).max(REPLICATION_MAX).openapi({
-    description: "Of each data partition. More than there are members come with new members.",
+  replicas: z.int().min(1).max(REPLICATION_MAX).optional().openapi({
+    description: "Replication factor of each data partition. Required unless `copies` is given. " +
+      "Replicas beyond the number of members are created when new members join.",
     example: 5,
   }),
+  copies: z.int().min(1).max(REPLICATION_MAX).optional().openapi({
+    description: "Alias of `replicas`. Sending both is an error.",
+  }),
   force: z.boolean().optional().openapi({ description: "Also fewer than three." }),
-}).openapi("Copies");
+}).refine(({ replicas, copies }) => (replicas === undefined) !== (copies === undefined), {
+  path: ["replicas"],
+  message: "specify either replicas or its alias copies, but not both",
+}).openapi("Copies", { example: { replicas: 5 } });
 
 export const MoveSchema = z.strictObject({
   from: NodeName.openapi({ description: "Name or nodeId of the node that gives its replica up." }),

@@ -16,6 +16,7 @@ export const GET_PARAMETERS = [
   "raw",
   "limit",
   "after",
+  "snapshot",
   "moment",
 ];
 /** Of all other methods. */

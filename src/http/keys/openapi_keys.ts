@@ -116,6 +116,12 @@ const PageQuery = {
     description: "Items of a structure at most, as a document with these alone; `next` goes on.",
   }),
   after: z.string().optional().openapi({ description: "The `next` of the page before." }),
+  snapshot: z.string().optional().openapi({
+    description: "The `snapshot` of a scan to read from.",
+  }),
+  moment: z.string().optional().openapi({
+    description: "Alias of `snapshot`. Sending both is an error.",
+  }),
 };
 
 const PutQuery = {

@@ -30,8 +30,14 @@ const WatchCursor = z.string().openapi({
   description: "GET /watch?after=… goes on where this scan began, without a gap.",
 });
 
-const Moment = z.string().optional().openapi({
-  description: "With moment: its name, for the next page.",
+const SnapshotFields = {
+  snapshot: z.string().optional().openapi({
+    description: "ID of the snapshot, if one was requested. Pass it when requesting the next page.",
+  }),
+  moment: z.string().optional().openapi({ description: "Alias of `snapshot`." }),
+};
+const MomentParameter = z.string().optional().openapi({
+  description: "Alias of `snapshot`. Sending both is an error.",
 });
 
 const PageSchema = z.union([
@@ -42,16 +48,16 @@ const PageSchema = z.union([
     }),
     watchCursor: WatchCursor,
     applied: Applied,
-    moment: Moment,
+    ...SnapshotFields,
   }),
-  z.object({ count: z.int(), watchCursor: WatchCursor, applied: Applied, moment: Moment }),
+  z.object({ count: z.int(), watchCursor: WatchCursor, applied: Applied, ...SnapshotFields }),
 ]).openapi("Page");
 
 const scan: RouteDescription = {
   description:
     "Each partition's part of a page is linearizable; a whole scan is no snapshot: a key " +
     "that is there throughout shows exactly once, one that changes meanwhile may show either state. " +
-    "With `moment=new` all of it is as of one moment between two writes or transactions; later pages name it.",
+    "With `snapshot=new`, all pages are read from one consistent snapshot.",
   request: {
     query: z.object({
       ...Range,
@@ -64,9 +70,10 @@ const scan: RouteDescription = {
       countOnly: Flag.openapi({ description: "The number of records only." }),
       consistency: z.enum(["linearizable", "stale"]).optional(),
       maxStaleness: z.int().min(0).max(STALENESS_MS_MAX).optional(),
-      moment: z.string().optional().openapi({
-        description: "new, or the `moment` of the page before.",
+      snapshot: z.string().optional().openapi({
+        description: "`new`, or the `snapshot` of the previous page.",
       }),
+      moment: MomentParameter,
     }),
     headers: z.object(RoutingHeaders),
   },
@@ -129,7 +136,12 @@ const release: RouteDescription = {
     "Releases the snapshot of a scan that will not be read to its end, so that it stops counting " +
     "against the limit of open snapshots. A scan that reaches its end releases its snapshot itself.",
   request: {
-    query: z.object({ moment: z.string().openapi({ description: "The `moment` of a page." }) }),
+    query: z.object({
+      snapshot: z.string().optional().openapi({
+        description: "The `snapshot` of a page. Required unless `moment` is given.",
+      }),
+      moment: MomentParameter,
+    }),
   },
   responses: {
     200: {

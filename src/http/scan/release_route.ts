@@ -10,7 +10,7 @@ import type { RouteParts } from "../parts.ts";
 import { problem, RequestError } from "../problem.ts";
 import { parseQuery } from "../request_key.ts";
 import type { RouteTarget } from "../route_target.ts";
-import { momentOf } from "./scan_request.ts";
+import { momentOf, SNAPSHOT_PARAMETERS } from "./scan_request.ts";
 
 /** Returns the tag that marks a principal's snapshots. It survives a rotation of the secret. */
 export function ownerTag(principal: Principal | undefined, digest: Digest): string | undefined {
@@ -25,9 +25,9 @@ export function handleRelease(
   { service, digest }: RouteParts,
   { query, principal }: Pick<RouteTarget, "query" | "principal">,
 ): Response {
-  const moment = momentOf(parseQuery(query, ["moment"]));
+  const moment = momentOf(parseQuery(query, SNAPSHOT_PARAMETERS));
   if (moment === undefined || moment === "new") {
-    throw new RequestError("invalid-parameter", "Cannot release: give the `moment` of a scan");
+    throw new RequestError("invalid-parameter", "Cannot release: give the `snapshot` of a scan");
   }
   if (parseMomentOwner(moment) !== ownerTag(principal, digest)) {
     return problem("forbidden", "Cannot release a snapshot that another token created");

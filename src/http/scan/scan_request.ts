@@ -13,6 +13,8 @@ import { RequestError } from "../problem.ts";
 import { flagOf } from "../request_key.ts";
 import { type Consistency, consistencyOf } from "../staleness.ts";
 
+/** Names of the parameter that selects a snapshot. `moment` is an alias that older clients send. */
+export const SNAPSHOT_PARAMETERS = ["snapshot", "moment"];
 export const SCAN_PARAMETERS = [
   ...RANGE_PARAMETERS,
   ...[
@@ -23,7 +25,7 @@ export const SCAN_PARAMETERS = [
     "countOnly",
     "consistency",
     "maxStaleness",
-    "moment",
+    ...SNAPSHOT_PARAMETERS,
   ],
 ];
 const JSON_LIMIT_DEFAULT = 1000;
@@ -52,9 +54,13 @@ export interface ScanRequest {
 
 /** Throws RequestError. */
 export function momentOf(parameters: ReadonlyMap<string, string>): string | undefined {
-  const moment = parameters.get("moment");
+  if (parameters.has("snapshot") && parameters.has("moment")) {
+    throw new RequestError("invalid-parameter", "Cannot use both snapshot and its alias moment");
+  }
+  const name = parameters.has("moment") ? "moment" : "snapshot";
+  const moment = parameters.get(name);
   if (moment === undefined || /^[\w-]{1,128}$/.test(moment)) return moment;
-  throw new RequestError("invalid-parameter", "moment takes new, or the `moment` of an answer");
+  throw new RequestError("invalid-parameter", `${name} must be "new" or the ${name} of a response`);
 }
 
 function limitOf(text: string | undefined): number | undefined {

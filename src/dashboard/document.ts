@@ -1,5 +1,5 @@
-// The dashboard's page as one text that needs nothing else: style and script stand in it. What it shows it fetches from
-// the node that served it.
+// Builds the dashboard as one self-contained HTML page with inline style and script. The page
+// fetches its data from the node that served it.
 
 import { PAGE_SCRIPT } from "./script.ts";
 import { PAGE_STYLE } from "./style.ts";

@@ -1,20 +1,20 @@
-// What is wrong with a cluster, by its view: what stops requests, and what costs some reserve. Pure; says only what
-// the view shows.
+// Health checks that derive findings from a dashboard view: lost quorum, missing leaders, stuck
+// locks, unreachable members, exhausted resources and damaged replicas. All are pure functions.
 
 import { capital, dataPartitions, type Finding, isSilent, sinceLast, voters } from "./finding.ts";
 import type { DashboardView, MemberRow, PartitionRow } from "./view.ts";
 import { bytes, counted, duration, list, partitionsText } from "./words.ts";
 
-/** A replica that lacks this many entries lags; fewer are on their way in any busy moment. */
+/** Lag at which a replica is reported as catching up. Less is normal under load. */
 const BEHIND_ENTRIES = 10_000;
-/** While a leadership is handed over there is no leader for some milliseconds: no fault if it is shorter than this. */
+/** A leadership transfer leaves a partition briefly leaderless, so shorter gaps are not faults. */
 const HANDOVER_MS_MAX = 300;
-/** Memory so full is worth a warning: there is still time to do something. */
+/** Fraction of the memory limit at which to warn, early enough for an operator to react. */
 const MEMORY_SHORT_SHARE = 0.9;
-/** How long a slow sync is worth telling. */
+/** How long a slow fsync stays in the findings. */
 const SLOW_DISK_SHOWN_MS = 60_000;
 
-/** Replicas that can vote now, and how many are needed. */
+/** Returns the number of usable voters and the quorum size. */
 function quorumOf(view: DashboardView, partition: PartitionRow): { alive: number; needed: number } {
   const all = voters(partition);
   const alive = all.filter(({ member, trouble }) =>
@@ -23,11 +23,11 @@ function quorumOf(view: DashboardView, partition: PartitionRow): { alive: number
   return { alive: alive.length, needed: (all.length >> 1) + 1 };
 }
 
-// --------------------------------------------------------------------------------- what stops requests
+// Availability.
 
 export function leaderless(view: DashboardView): Finding[] {
   const gone = view.partitions.filter(({ leader }) => leader === undefined);
-  // The leader is known and silent, and no other has been elected yet.
+  // The leader is known but unreachable, and no successor has been elected yet.
   const mute = view.partitions.filter(({ leader }) =>
     leader !== undefined && isSilent(view.members[leader])
   );
@@ -96,7 +96,7 @@ export function leaderless(view: DashboardView): Finding[] {
   return findings;
 }
 
-/** All its replicas are there, and the last leader has only just gone. */
+/** Reports whether the leader was lost only just now, with all voters still reachable. */
 function isHandover(view: DashboardView, row: PartitionRow): boolean {
   return row.leaderlessMs !== undefined && row.leaderlessMs < HANDOVER_MS_MAX &&
     voters(row).every(({ member }) => !isSilent(view.members[member]));
@@ -107,7 +107,7 @@ function longest(rows: readonly PartitionRow[]): number | undefined {
   return known.length === 0 ? undefined : Math.max(...known);
 }
 
-/** Keys that a transaction keeps locked because a partition that takes part can't say what became of it. */
+/** Reports keys that are locked by an in-doubt cross-partition transaction. */
 export function lockedKeys(view: DashboardView): Finding[] {
   return dataPartitions(view).flatMap((row): Finding[] => {
     if (row.locks === undefined) return [];
@@ -168,7 +168,7 @@ export function silentMembers(view: DashboardView): Finding[] {
   });
 }
 
-/** What becomes of a silent member's replicas. */
+/** Describes what the cluster will do about an unreachable member's replicas. */
 function whatFollows(
   view: DashboardView,
   member: MemberRow,
@@ -219,7 +219,7 @@ export function fullDisks(view: DashboardView): Finding[] {
   }];
 }
 
-/** Members that refuse writes for lack of memory, and those that soon will. */
+/** Reports members that are at or near their memory limit. */
 export function fullMemories(view: DashboardView): Finding[] {
   const findings: Finding[] = [];
   const full = view.members.filter(({ memoryFull }) => memoryFull);
@@ -253,7 +253,7 @@ export function fullMemories(view: DashboardView): Finding[] {
   return findings;
 }
 
-// ------------------------------------------------------------------------------ what costs some reserve
+// Reduced redundancy and performance.
 
 export function damagedReplicas(view: DashboardView): Finding[] {
   const found: Finding[] = [];
@@ -330,7 +330,7 @@ export function slowDisks(view: DashboardView): Finding[] {
       names.length === 1 ? "is" : "are"
     } slow${worstMs === 0 ? "" : `: a sync took ${duration(worstMs)}`}.`,
     ...(recent.length === 0 ? {} : { forMs: Math.max(0, view.atMs - recent[0].atMs) }),
-    // Nodes that share a disk are slow together: there is no other to lead.
+    // Nodes that share a disk are all slow together, so leadership cannot always move away.
     doing: slow.length === names.length && leads === 0
       ? `Other nodes lead ${
         names.length === 1 ? "its partitions until it has" : "their partitions until they have"

@@ -1,28 +1,29 @@
-// What the health sentence is made of: one thing that is the matter, and what several kinds of them ask of a view.
-// Pure.
+// The `Finding` type that the dashboard's health checks return, and helpers that they share.
 
 import type { DashboardView, MemberRow, PartitionRow, ReplicaCell } from "./view.ts";
 
 /**
- * `broken`: some requests can't be served. `degraded`: they can, with less in reserve. `busy`: the cluster is
- * rearranging itself, as it was told or as it must. `note`: worth knowing.
+ * Severity of a finding. `broken`: some requests cannot be served. `degraded`: redundancy or
+ * performance is reduced. `busy`: the cluster is reconfiguring. `note`: informational.
  */
 export type Tone = "broken" | "degraded" | "busy" | "note" | "well";
 
 export interface Finding {
   readonly tone: Tone;
-  /** What is the matter; one sentence. */
+  /** One-sentence description of the problem. */
   readonly what: string;
-  /** How long it has lasted, if that is known. */
+  /** Duration of the problem so far, if known. */
   readonly forMs?: number;
-  /** What the cluster does about it, or what the operator should. */
+  /** The cluster's response, or advice for the operator. */
   readonly doing: string;
-  /** What it concerns, to be shown where it stands. */
+  /** The affected partitions. */
   readonly partitions?: readonly number[];
   readonly members?: readonly string[];
 }
 
-/** Members that can't be counted on: no member hears from them, or they count as dead. */
+/**
+ * Reports whether a member is unreachable from this node, or suspect or dead according to gossip.
+ */
 export function isSilent({ isSelf, reachable, status }: MemberRow): boolean {
   return !isSelf && (!reachable || status !== "alive");
 }
@@ -35,7 +36,9 @@ export function dataPartitions(view: DashboardView): PartitionRow[] {
   return view.partitions.filter(({ partition }) => partition !== 0);
 }
 
-/** How long ago the last happening of a kind was. */
+/**
+ * Returns the time in milliseconds since the latest event of `kind` on one of the named members.
+ */
 export function sinceLast(
   view: DashboardView,
   kind: string,

@@ -1,10 +1,10 @@
-// The timeline's sentences. Pure.
+// Formats cluster events as text for the dashboard's timeline.
 
 import type { HappeningRow } from "./view.ts";
 import { capital } from "./finding.ts";
 import { duration, partitionsText, way } from "./words.ts";
 
-/** How much attention an entry asks for. */
+/** Severity of an event, which determines its colour. */
 type HappeningTone = "bad" | "change" | "good" | "plain";
 
 interface HappeningWords {
@@ -22,7 +22,7 @@ function elected({ member, count, partitions, term }: HappeningRow): string {
   }`;
 }
 
-/** One entry in words. A kind of a newer version is shown by its name. */
+/** Describes an event. An unknown kind from a newer version is displayed by name. */
 export function happeningWords(one: HappeningRow): HappeningWords {
   const { kind, member, count, durationMs = 0, partitions } = one;
   switch (kind) {

@@ -1,5 +1,5 @@
-// The cluster's state in a sentence: what is wrong, since when, and what the cluster does about it. Pure: a view
-// in, words out. Says only what the view shows.
+// Runs all health checks on a dashboard view and summarizes the result: the most severe problem,
+// its duration, and the cluster's response.
 
 import {
   damagedReplicas,
@@ -27,16 +27,16 @@ export type { Tone } from "./finding.ts";
 
 interface Health {
   readonly tone: Tone;
-  /** The worst finding's words, or that all is well. */
+  /** Headline: the most severe finding, or a statement that the cluster is healthy. */
   readonly sentence: string;
   readonly doing: string;
   readonly forMs?: number;
-  /** The others, worst first. */
+  /** The remaining findings, most severe first. */
   readonly more: readonly Finding[];
 }
 
 const ORDER: readonly Tone[] = ["broken", "degraded", "busy", "note", "well"];
-/** For a node that has just started to find the others, and the leaders. */
+/** Grace period in which a newly started node discovers its peers and the leaders. */
 const FINDING_MS = 10_000;
 
 export function healthOf(view: DashboardView): Health {
@@ -63,7 +63,7 @@ export function healthOf(view: DashboardView): Health {
   return { tone: first.tone, sentence: first.what, doing: first.doing, forMs: first.forMs, more };
 }
 
-/** A node that has just started knows nothing of the others: what it lacks is no fault of theirs. */
+/** Describes this node's own startup, during which its incomplete view would raise false alarms. */
 function ownStart(view: DashboardView): { sentence: string; doing: string } | undefined {
   if (view.waitsFor?.startsWith("loading")) {
     return {

@@ -1,15 +1,16 @@
-// What goes on in a cluster, and what is worth knowing, by its view; nothing of it is a fault. Pure.
+// Health checks for conditions that are not faults: drains, replica moves, clock skew, distant
+// members, mixed versions and small clusters. All are pure functions.
 
 import { type Finding, sinceLast } from "./finding.ts";
 import type { DashboardView } from "./view.ts";
 import { bytes, counted, duration, list, way } from "./words.ts";
 
-/** A clock further off than this is wrong. */
+/** Clock offset at which a notice is shown. */
 const CLOCK_ERROR_MS = 1_000;
-/** A round trip of this length is felt by all who write: a tenth of the time after which a leader counts as gone. */
+/** Round-trip time that noticeably slows writes. It is a tenth of the election timeout. */
 const FAR_MS = 50;
 
-// --------------------------------------------------------------------------------------- what goes on
+// Operations in progress.
 
 export function leavingMembers(view: DashboardView): Finding[] {
   return view.members.filter(({ state }) => state !== "active").map((member): Finding => {
@@ -64,7 +65,7 @@ export function movesUnderWay(view: DashboardView): Finding[] {
   }];
 }
 
-// ------------------------------------------------------------------------------------ worth knowing
+// Informational notices.
 
 export function wrongClocks(view: DashboardView): Finding[] {
   return view.members.flatMap((member): Finding[] => {

@@ -1,5 +1,5 @@
-// The dashboard's style sheet. Colours stand in one table for light and one for dark; pictures read them from there,
-// so each is a plain colour.
+// The dashboard's style sheet, with light and dark palettes. Canvas code reads the colour variables
+// directly, so each must be a literal colour.
 
 const LIGHT = `color-scheme: light;
   --text: #16181d; --dim: #626977; --faint: #979eab; --page: #f6f6f4; --panel: #ffffff; --line: #e7e7e3; --track: #f0f0ed;

@@ -1,10 +1,13 @@
-// What a node sends to its dashboard: the cluster at one moment, as rows that are ready to be shown. Types only,
-// shared by the server's side (http/dashboard) and the page (dashboard/page).
+// Types of the cluster view that a node streams to its dashboard, and the function that applies a
+// delta. The server (`http/dashboard`) and the page (`dashboard/page`) share them.
 
 /** Index of a member in {@linkcode DashboardView.members}. */
 type MemberIndex = number;
 
-/** Counted since the node's start; `counts` by upper bounds of DURATION_BOUNDS_SECONDS, not cumulative. */
+/**
+ * Latency histogram since node start. `counts` has one non-cumulative bucket per bound in
+ * `DURATION_BOUNDS_SECONDS`, plus an overflow bucket.
+ */
 export interface WorkRow {
   readonly count: number;
   readonly sumSeconds: number;
@@ -13,7 +16,7 @@ export interface WorkRow {
 
 export type WorkName = "put" | "get" | "scan" | "txn" | "delete" | "batch" | "sync" | "apply";
 
-/** A member. What only its own report can tell is absent while there is none. */
+/** A member. Fields that come from its own report are omitted if there is no recent report. */
 export interface MemberRow {
   readonly nodeId: string;
   readonly name: string;
@@ -22,37 +25,39 @@ export interface MemberRow {
   readonly zone?: string;
   readonly host?: string;
   readonly weight: number;
-  /** Data partitions' replicas that it holds or is about to hold, by the map. */
+  /**
+   * Number of data partition replicas that the cluster map assigns to it, including pending ones.
+   */
   readonly replicas: number;
-  /** Data partitions that it leads. */
+  /** Number of data partitions that it leads. */
   readonly leads: number;
-  /** The node that serves the page. */
+  /** Whether this is the node that serves the page. */
   readonly isSelf: boolean;
-  /** Whether the serving node has a link with it. */
+  /** Whether the serving node is connected to it. */
   readonly reachable: boolean;
-  /** What the members together believe, and since when. */
+  /** Liveness according to gossip. */
   readonly status: "alive" | "suspect" | "dead";
   readonly statusForMs?: number;
   readonly requestsPerSecond?: number;
   readonly logBytes?: number;
   readonly diskFreeBytes?: number;
-  /** Writes are refused for lack of space. */
+  /** Whether it rejects writes because its disk is full. */
   readonly diskLow?: boolean;
-  /** Syncs have taken too long lately: other nodes lead if they can. */
+  /** Whether recent fsyncs were slow. If so, leadership moves to other nodes where possible. */
   readonly diskSlow?: boolean;
   readonly version?: string;
   readonly uptimeMs?: number;
   readonly memoryBytes?: number;
-  /** Part of what it can hold that it holds. */
+  /** Fraction of its memory limit that is in use. */
   readonly memoryFill?: number;
-  /** Writes that store values are refused for lack of memory. */
+  /** Whether it rejects writes that store values because its memory is full. */
   readonly memoryFull?: boolean;
   readonly requestsInFlight?: number;
-  /** Its wall clock minus the median of those that are known. */
+  /** Offset of its wall clock from the median of all known clocks. */
   readonly clockErrorMs?: number;
-  /** The round trip between it and the serving node. */
+  /** Round-trip time from the serving node. */
   readonly distanceMs?: number;
-  /** Since its report came. */
+  /** Time since its last report arrived. */
   readonly reportAgeMs?: number;
   readonly work?: Readonly<Record<WorkName, WorkRow>>;
 }
@@ -61,39 +66,39 @@ export interface MemberRow {
 export interface ReplicaCell {
   readonly member: MemberIndex;
   readonly role: "leader" | "voter" | "learner";
-  /** By the move under way. */
+  /** The replica's part in a move in progress. */
   readonly change?: "adding" | "removing";
-  /** Entries that the leader has and that it is not known to hold. Absent if no leader tells. */
+  /** Number of entries by which it lags the leader. Omitted without a report from the leader. */
   readonly behind?: number;
-  /** Entries committed and not yet applied. Absent if the node does not report. */
+  /** Number of committed but unapplied entries. Omitted without a report from its node. */
   readonly unapplied?: number;
-  /** `corrupt: …`, `awaiting-snapshot`. */
+  /** Fault description: `corrupt: …` or `awaiting-snapshot`. */
   readonly trouble?: string;
 }
 
 export interface PartitionRow {
-  /** 0 is the meta group. */
+  /** Partition number. 0 is the meta group. */
   readonly partition: number;
-  /** Hash slots, each pair half-open; none for the meta group. */
+  /** Half-open hash slot ranges. Empty for the meta group. */
   readonly slots: readonly (readonly [start: number, end: number])[];
   readonly leader?: MemberIndex;
   readonly term?: number;
   readonly commitIndex?: number;
   readonly keys?: number;
-  /** Keys that transactions have kept locked for long: their number, some of them, and the partitions that are waited for. */
+  /** Long-held transaction locks: their age and count, sample keys, and the partitions involved. */
   readonly locks?: {
     readonly forMs: number;
     readonly count: number;
     readonly keys: readonly string[];
     readonly partitions: readonly number[];
   };
-  /** How long no leader has been known. */
+  /** Time for which no leader has been known. */
   readonly leaderlessMs?: number;
   readonly preferredZone?: string;
   readonly replicas: readonly ReplicaCell[];
 }
 
-/** A partition's change of replicas under way. */
+/** A replica move in progress. */
 export interface MoveRow {
   readonly partition: number;
   readonly beganEpoch: number;
@@ -101,21 +106,21 @@ export interface MoveRow {
   readonly from: readonly string[];
   readonly phase: "learning" | "promoted";
   readonly cancelled: boolean;
-  /** Snapshot bytes handed over and in all, while one is on its way. */
+  /** Bytes sent so far, while a snapshot of `sizeBytes` is in flight. */
   readonly sentBytes?: number;
   readonly sizeBytes?: number;
-  /** Entries that the slowest addition lacks. */
+  /** Lag in entries of the slowest new replica. */
   readonly behind?: number;
-  /** That is all there are: it waits for a snapshot, or has not been reached yet. */
+  /** Set if a new replica has no data yet: it awaits a snapshot or has not been reached. */
   readonly empty?: true;
   readonly waitingFor?: string;
 }
 
-/** Something that happened; `count` of its kind in a row. */
+/** A cluster event, or `count` consecutive events of the same kind. */
 export interface HappeningRow {
   readonly atMs: number;
   readonly kind: string;
-  /** Name of the member it is about. */
+  /** Name of the affected member. */
   readonly member: string;
   readonly count: number;
   readonly partitions: readonly number[];
@@ -126,41 +131,41 @@ export interface HappeningRow {
 }
 
 export interface DashboardView {
-  /** Wall clock of the serving node. */
+  /** Wall clock time of the serving node. */
   readonly atMs: number;
   readonly clusterId: string;
   readonly version: string;
   readonly epoch: number;
-  /** Wanted copies of each data partition. */
+  /** Target replication factor of data partitions. */
   readonly copies?: number;
-  /** What the serving node waits for before it takes traffic. */
+  /** The reason why the serving node is not ready, if it is not. */
   readonly waitsFor?: string;
-  /** A member that is silent for this long is replaced. */
+  /** Time after which an unreachable member's replicas are replaced. */
   readonly deadAfterMs: number;
-  /** By name. */
+  /** Members, sorted by name. */
   readonly members: readonly MemberRow[];
-  /** Ascending. */
+  /** Partitions, sorted by number. */
   readonly partitions: readonly PartitionRow[];
   readonly moves: readonly MoveRow[];
-  /** Steps planned after those under way; known on the node that leads the meta group. */
+  /** Queued and blocked rebalancing steps. Only the meta group's leader knows them. */
   readonly plan?: {
     readonly waiting: number;
     readonly blocked: readonly { readonly partition: number; readonly reason: string }[];
   };
-  /** Oldest first. */
+  /** Recent events, oldest first. */
   readonly happenings: readonly HappeningRow[];
 }
 
 /**
- * One event of the stream: the view, with those partitions only that changed since the event before, and
- * without happenings if there are no new ones. The first event holds everything.
+ * One event of the stream. The first is a full view. Later ones contain only the partitions that
+ * changed, and omit `happenings` if there are no new events.
  */
 export type DashboardFrame =
   & Omit<DashboardView, "happenings">
   & Partial<Pick<DashboardView, "happenings">>
   & { readonly whole: boolean };
 
-/** The view after `frame`, on top of the one before it. */
+/** Applies a frame to the previous view. */
 export function viewAfter(before: DashboardView | undefined, frame: DashboardFrame): DashboardView {
   const { whole, happenings, partitions, ...rest } = frame;
   if (whole || before === undefined) {

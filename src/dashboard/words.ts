@@ -1,16 +1,16 @@
-// Figures as people read them. Pure.
+// Formats counts, sizes, durations and lists for the dashboard.
 
-/** "3 partitions", "1 partition". */
+/** Formats a count with its noun: "3 partitions", "1 partition". */
 export function counted(count: number, noun: string, plural = `${noun}s`): string {
   return `${number(count)} ${count === 1 ? noun : plural}`;
 }
 
-/** Whole, with thin spaces between thousands. */
+/** Rounds to an integer and separates thousands with narrow spaces. */
 export function number(value: number): string {
   return String(Math.round(value)).replace(/\B(?=(\d{3})+$)/g, "\u202f");
 }
 
-/** A rate or a count in few characters: 7, 12.3k, 4.5M. */
+/** Abbreviates a rate or a count: 7, 12.3k, 4.5M. */
 export function short(value: number): string {
   if (value < 10 && !Number.isInteger(value)) return value.toFixed(1);
   if (value < 1000) return String(Math.round(value));
@@ -19,7 +19,7 @@ export function short(value: number): string {
   return `${scaled < 100 ? Number(scaled.toFixed(1)) : Math.round(scaled)}${unit}`;
 }
 
-/** 512 B, 1.5 MB: powers of 1000, as disks are sold and measured. */
+/** Formats a size in powers of 1000: 512 B, 1.5 MB. */
 export function bytes(value: number): string {
   const units = ["B", "kB", "MB", "GB", "TB", "PB"];
   let scaled = value;
@@ -32,7 +32,7 @@ export function bytes(value: number): string {
   return `${scaled.toFixed(digits)}\u00a0${units[unit]}`;
 }
 
-/** The one or two largest units: 850 ms, 4 s, 2 min 5 s, 3 h 12 min, 6 days. */
+/** Formats a duration in at most two units: 850 ms, 4 s, 2 min 5 s, 3 h 12 min, 6 days. */
 export function duration(ms: number): string {
   if (ms < 1000) return `${Math.max(0, Math.round(ms))}\u00a0ms`;
   const seconds = Math.round(ms / 1000);
@@ -52,13 +52,13 @@ function joined(large: number, largeUnit: string, small: number, smallUnit: stri
     : `${large}\u00a0${largeUnit} ${small}\u00a0${smallUnit}`;
 }
 
-/** A latency: 0.34 ms, 12 ms, 1.2 s. */
+/** Formats a latency: 0.34 ms, 12 ms, 1.2 s. */
 export function latency(ms: number): string {
   if (ms >= 1000) return `${(ms / 1000).toFixed(1)}\u00a0s`;
   return `${ms >= 10 ? Math.round(ms) : Number(ms.toFixed(ms < 1 ? 2 : 1))}\u00a0ms`;
 }
 
-/** "a, b and c"; at most `most` of them, then "and 5 more". */
+/** Joins items as "a, b and c". A list of more than `most` items ends in "and N more". */
 export function list(items: readonly string[], most = 4): string {
   if (items.length === 1) return items[0];
   if (items.length > most) {
@@ -67,14 +67,14 @@ export function list(items: readonly string[], most = 4): string {
   return `${items.slice(0, -1).join(", ")} and ${items.at(-1) ?? ""}`;
 }
 
-/** "partition 3", "partitions 3, 4 and 9". */
+/** Formats partition numbers: "partition 3", "partitions 3, 4 and 9". */
 export function partitionsText(partitions: readonly number[], most = 5): string {
   if (partitions.length === 1 && partitions[0] === 0) return "the meta group";
   const named = partitions.map((one) => one === 0 ? "meta" : String(one));
   return `${partitions.length === 1 ? "partition" : "partitions"} ${list(named, most)}`;
 }
 
-/** Where a move goes. */
+/** Describes the source and destination of a move. */
 export function way(
   { to = [], from = [] }: { readonly to?: readonly string[]; readonly from?: readonly string[] },
 ): string {

@@ -1,4 +1,5 @@
-// A view made of what one node knows and what others report: who leads, who lags, whose clock is wrong.
+// Tests how `composeView()` merges local state with peer reports: leaders, lag, moves and clock
+// skew.
 
 import { assertEquals } from "@std/assert";
 import { composeView, type ViewParts } from "../../src/http/dashboard/compose.ts";
@@ -123,7 +124,7 @@ Deno.test("composeView() shows a move with what its snapshot has left", () => {
   const { report } = parts.reports.get("a")!;
   const sends = [{ partition: 1, to: "k", sentBytes: 5, sizeBytes: 20 }];
   const reports = new Map([["a", { ageMs: 0, report: { ...report, sends } }]]);
-  // It lacks more than was ever committed: nothing of it is there, nor on its way.
+  // The lag exceeds the commit index and no snapshot is in flight, so the replica is empty.
   const { moves: [waiting] } = composeView(parts);
   assertEquals([waiting.empty, waiting.behind], [true, 500]);
   const { moves: [move], partitions: [row] } = composeView({ ...parts, reports });
@@ -155,7 +156,7 @@ Deno.test("composeView() calls a clock wrong by the median of at least three", (
   const errors = (...links: ReturnType<typeof link>[]) =>
     composeView({ ...parts, figures: { ...parts.figures, links } }).members
       .map(({ clockErrorMs }) => clockErrorMs);
-  // The one that serves the page is the one that is wrong.
+  // The serving node has the wrong clock.
   assertEquals(errors(link("n2", 60_000), link("n3", 60_010)), [-60_000, 0, 10, undefined]);
   assertEquals(errors(link("n2", 60_000), link("n3", null)), [
     undefined,

@@ -1,5 +1,5 @@
-// The dashboard's stream: what a first event holds, what the next ones leave out, how many there may be, who is let
-// go, and that it ends with the node. And the page's own headers.
+// Tests the dashboard's event stream (deltas, coalescing, backpressure, limits and shutdown) and
+// the page's HTTP headers.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { type DashboardFrame, type DashboardView, viewAfter } from "../../src/dashboard/view.ts";
@@ -117,7 +117,7 @@ Deno.test("GET / is a page for browsers and text for everybody else", async () =
   const policy = page.headers.get("content-security-policy")!;
   assertStringIncludes(policy, "default-src 'none'; script-src 'sha256-");
   assert(!/unsafe|https?:/.test(policy), policy);
-  // Nothing in it comes from anywhere else.
+  // The page loads no external resources.
   assertEquals([...page.text.matchAll(/<(?:script|link|img)[^>]+(?:src|href)="(?!data:)/g)], []);
   const again = await api.get("/", {
     accept: "text/html",

@@ -1,4 +1,4 @@
-// A clock that stands still until it is told otherwise, and then runs what has come due, in order.
+// Fake clock that advances only in `pass()`, which fires the due timers in order.
 
 import type { Clock } from "../../src/platform/ports.ts";
 

@@ -1,4 +1,4 @@
-// The health sentence: what stands first for each state of a cluster, and that everything else is said after it.
+// Table-driven tests of the health summary's headline, severity and ordering of findings.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { healthOf, type Tone } from "../../src/dashboard/health.ts";
@@ -9,7 +9,7 @@ const HEALTHY = viewOf(3, 8);
 const DEAD = { reachable: false, status: "dead", statusForMs: 12_000 } as const;
 const of = (partition: number) => (row: { partition: number }) => row.partition === partition;
 
-/** n2 dead, and others elected where it led. */
+/** A view in which n2 is dead and its partitions have elected new leaders. */
 const SURVIVED = withPartitions(
   withMember(HEALTHY, "n2", DEAD),
   ({ leader }) => leader === 1,

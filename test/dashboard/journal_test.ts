@@ -1,4 +1,4 @@
-// What a node remembers of what happened: rows of one kind, bounds, what of it it tells others, and in which words.
+// Tests a node's cluster event log: coalescing, retention, incremental reads and event text.
 
 import { assert, assertEquals } from "@std/assert";
 import { happeningWords } from "../../src/dashboard/happening_words.ts";

@@ -1,4 +1,5 @@
-// Reports of other nodes: asked for while a dashboard is open and never otherwise; merged over restarts; bounded.
+// Tests how `Overview` polls peers for reports while a dashboard is open, including restarts and
+// stale reports.
 
 import { assert, assertEquals } from "@std/assert";
 import { encodePlainAnswer, openRequest } from "../../src/node/forward.ts";

@@ -1,5 +1,5 @@
-// The page's pure parts: rates and quantiles from counters, values as people see them, figures in words; and that the
-// script which nodes serve is what its sources make.
+// Tests the dashboard's pure helpers (rates, quantiles and formatting), and that the committed
+// bundle matches its sources.
 
 import { assert, assertEquals } from "@std/assert";
 import fc from "fast-check";

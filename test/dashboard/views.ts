@@ -1,4 +1,4 @@
-// Views for tests: a cluster as its dashboard is told of it, of any size, with what is to be wrong with it.
+// Builders for synthetic dashboard views of any size, with optional faults.
 
 import type {
   DashboardView,
@@ -58,7 +58,7 @@ export function member(name: string, change: Partial<MemberRow> = {}): MemberRow
   };
 }
 
-/** `replicas` copies of each partition, leaders going round; the meta group on the first nodes. */
+/** Builds a healthy view with `replicas` replicas per partition and round-robin leaders. */
 export function viewOf(
   nodes: number,
   partitions: number,
@@ -109,7 +109,7 @@ export function viewOf(
   };
 }
 
-/** The view with one member changed. */
+/** Returns a copy of the view with one member changed. */
 export function withMember(
   view: DashboardView,
   name: string,
@@ -119,7 +119,7 @@ export function withMember(
   return { ...view, members };
 }
 
-/** The view with some partitions changed. */
+/** Returns a copy of the view with the matching partitions changed. */
 export function withPartitions(
   view: DashboardView,
   wanted: (row: PartitionRow) => boolean,

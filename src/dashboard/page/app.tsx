@@ -1,7 +1,8 @@
 /** @jsxRuntime automatic */
 /** @jsxImportSource hono/jsx/dom */
 /// <reference lib="dom" />
-// The whole page: what stands above everything, the two views, keys of the keyboard, colours, the question for a token.
+// Root component of the dashboard: the header, the Cluster and Keys tabs, keyboard shortcuts, the
+// colour theme and the token prompt.
 
 import { useEffect, useState } from "hono/jsx/dom";
 import { healthOf } from "../health.ts";
@@ -40,14 +41,14 @@ function tabOf(hash: string): Tab {
   return keysPlaceOf(hash) === undefined ? "cluster" : "keys";
 }
 
-/** The field that `/` leads to is drawn within this time, or not at all: the cluster may ask for a token first. */
+/** Maximum wait for the prefix field after `/`. It never appears if a token is required first. */
 const FIELD_MS_MAX = 2000;
 
-/** Letters on their way into the field for prefixes, which may not be there yet. */
+/** Buffers keystrokes for the prefix field until it has been rendered. */
 class Typing {
   #text: string | undefined;
 
-  /** What is typed from now on goes into the field. */
+  /** Starts buffering, and moves the text into the field as soon as it exists. */
   begin(): void {
     if (this.#text !== undefined) return;
     this.#text = "";
@@ -65,7 +66,7 @@ class Typing {
     enter();
   }
 
-  /** True if the key was one of them. */
+  /** Buffers a keystroke. Returns whether it was consumed. */
   take({ key }: KeyboardEvent): boolean {
     if (this.#text === undefined) return false;
     if (key === "Backspace") this.#text = this.#text.slice(0, -1);

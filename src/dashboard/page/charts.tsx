@@ -1,8 +1,8 @@
 /** @jsxRuntime automatic */
 /** @jsxImportSource hono/jsx/dom */
 /// <reference lib="dom" />
-// Throughput and latency of the whole cluster as small multiples: one row for each kind of work, two charts on the
-// same axis of time, the present figures beside them.
+// Cluster-wide throughput and latency charts. Each operation type has a row with two charts on a
+// shared time axis, next to the current values.
 
 import { useEffect, useRef, useState } from "hono/jsx/dom";
 import uPlot from "uplot";
@@ -21,7 +21,7 @@ const ROWS: readonly { readonly line: Line; readonly name: string; readonly unit
 ];
 const HEIGHT = 58;
 const MINUTES = [2, 10] as const;
-/** A chart that was just begun shows this much, so that its first samples do not fill it. */
+/** Minimum time span of a chart, so that the first few samples are not stretched across it. */
 const SPAN_MIN_SECONDS = 30;
 const SYNC_KEY = "pontoon";
 
@@ -78,7 +78,7 @@ function optionsOf(
   };
 }
 
-/** The largest of 1, 2, 5 times a power of ten that is not above `value`. */
+/** Rounds down to 1, 2 or 5 times a power of ten. */
 function niceBelow(value: number): number {
   const power = 10 ** Math.floor(Math.log10(value));
   const step = [5, 2, 1].find((factor) => factor * power <= value) ?? 1;

@@ -1,6 +1,6 @@
 /// <reference lib="dom" />
-// The page's way to its node: requests with the token, problems as errors, event streams. Keeps the token for this
-// tab only; sends nothing to any other server.
+// HTTP and server-sent events client for the dashboard. It stores the bearer token per tab and
+// contacts only the node that served the page.
 
 import { EventParser, type ServerEvent } from "../../client/watches/sse.ts";
 
@@ -15,7 +15,7 @@ export function storeToken(token: string): void {
   else sessionStorage.setItem(TOKEN_SLOT, token);
 }
 
-/** An answer that is a problem document, or none at all (status 0). */
+/** An error response with its problem document, or a network failure (status 0). */
 export class ApiError extends Error {
   readonly status: number;
   readonly code: string;
@@ -29,12 +29,12 @@ export class ApiError extends Error {
   }
 }
 
-/** The words of whatever went wrong. */
+/** Returns the message of any thrown value. */
 export function errorText(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-/** Rejects with ApiError unless the answer is 2xx. */
+/** Sends a request with the stored token. Rejects with `ApiError` unless the status is 2xx. */
 export async function call(path: string, init: RequestInit = {}): Promise<Response> {
   const headers = new Headers(init.headers);
   const token = storedToken();
@@ -51,7 +51,7 @@ export async function call(path: string, init: RequestInit = {}): Promise<Respon
   try {
     members = await response.json();
   } catch {
-    // Not from a node, but from something in between.
+    // The body is not JSON, so the response probably came from a proxy.
   }
   throw new ApiError(response.status, members);
 }
@@ -60,7 +60,7 @@ export async function callJson<T>(path: string, init?: RequestInit): Promise<T> 
   return await (await call(path, init)).json() as T;
 }
 
-/** An admin verb. */
+/** Posts a JSON body for an admin operation. */
 export async function post(path: string, document: unknown): Promise<void> {
   await call(path, {
     method: "POST",
@@ -69,7 +69,7 @@ export async function post(path: string, document: unknown): Promise<void> {
   });
 }
 
-/** Resolves when the page is visible, or `signal` fires. */
+/** Waits until the page is visible or `signal` is aborted. */
 export async function shown(signal: AbortSignal): Promise<void> {
   while (document.hidden && !signal.aborted) {
     await new Promise<void>((resolve) => {
@@ -80,11 +80,11 @@ export async function shown(signal: AbortSignal): Promise<void> {
 }
 
 /**
- * The events of a stream, until it ends; EventSource could send no token. Rejects with ApiError if it is refused, or
- * when `signal` fires.
+ * Yields server-sent events until the stream ends. It uses `fetch` because `EventSource` cannot
+ * send a token. Throws `ApiError` if the request fails, and also throws when `signal` is aborted.
  *
- * A hidden page has no stream: browsers open six connections to a host, for all tabs together, and a
- * seventh request would wait for ever.
+ * The stream is open only while the page is visible. Browsers allow six connections per host across
+ * all tabs, and a seventh request would block indefinitely.
  */
 export async function* events(path: string, signal: AbortSignal): AsyncGenerator<ServerEvent> {
   await shown(signal);

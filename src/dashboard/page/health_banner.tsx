@@ -1,7 +1,7 @@
 /** @jsxRuntime automatic */
 /** @jsxImportSource hono/jsx/dom */
 /// <reference lib="dom" />
-// The first thing to read: how the cluster is, in a sentence, and what else there is to know.
+// Banner at the top of the dashboard that shows the health summary or the connection status.
 
 import { healthOf, type Tone } from "../health.ts";
 import { duration } from "../words.ts";
@@ -16,7 +16,7 @@ const TONE_WORDS: Readonly<Record<Tone, string>> = {
   well: "Healthy",
 };
 const MORE_SHOWN = 4;
-/** A page without news for this long must not look healthy. */
+/** Time without an update after which a lost connection is displayed as an error. */
 const STALE_MS = 3_000;
 
 export function HealthBanner({ live, compact }: { live: Live; compact: boolean }) {

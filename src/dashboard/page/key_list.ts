@@ -1,6 +1,6 @@
 /// <reference lib="dom" />
-// One page of the keys with a prefix, kept current by a watch. Holds at most a page; what lies outside of it is
-// left to the next scan.
+// Model for the key browser: one page of a prefix scan and a total count, both kept current by a
+// watch. New keys that belong on other pages are only counted.
 
 import { latin1OfMembers } from "../../client/forms/key.ts";
 import { callJson, errorText, events } from "./client.ts";
@@ -8,7 +8,7 @@ import { type KeyRecord, sameKey } from "./values.ts";
 
 const PAGE_KEYS = 50;
 const RETRY_MS = 1_500;
-/** How long a row shows that it has just changed. */
+/** How long a changed row stays highlighted. */
 export const FRESH_MS = 1_500;
 
 interface KeysAnswer {
@@ -19,14 +19,14 @@ interface KeysAnswer {
 
 interface CountAnswer {
   readonly count: number;
-  /** The revision up to which each partition was counted. */
+  /** Applied index at which each partition was counted. */
   readonly applied: Readonly<Record<string, number>>;
 }
 
-/** A record as it was told, and when: its time to live runs from then. */
+/** A record and the local time at which it was received. Its TTL counts down from that time. */
 export interface ListedKey extends KeyRecord {
   readonly seenMs: number;
-  /** Local time of the last change that was seen to happen. */
+  /** Local time of the last change seen by the watch. */
   readonly changedMs?: number;
 }
 
@@ -35,13 +35,13 @@ export interface KeyChange {
   readonly record: KeyRecord & { readonly partition: number };
 }
 
-/** How many keys a change has added. */
+/** Returns the effect of a change on the key count. */
 function addedBy({ kind, record }: KeyChange): number {
   if (kind !== "put") return -1;
   return record.createRevision === record.revision ? 1 : 0;
 }
 
-/** Keys that have come since the page was read, and belong to others. */
+/** Keys created since the page was loaded that belong on other pages. */
 interface Beyond {
   readonly count: number;
   readonly last: KeyRecord;
@@ -52,17 +52,17 @@ export class KeyList {
   prefix = "";
   error = "";
   loading = false;
-  /** Whether changes are followed. */
+  /** Whether the watch is connected. */
   watching = false;
-  /** From the last key to the first. */
+  /** Whether the order is descending. */
   isLastFirst = false;
-  /** How many keys have the prefix; undefined until they are counted. */
+  /** Number of keys with the prefix, or undefined until the count arrives. */
   count: number | undefined;
   beyond: Beyond | undefined;
   #counted: CountAnswer["applied"] = {};
-  /** What happened before the count came. */
+  /** Changes received before the count. */
   #uncounted: KeyChange[] = [];
-  /** Cursors of the pages before this one; the first has none. */
+  /** Cursors of the preceding pages. The first page's cursor is undefined. */
   #before: (string | undefined)[] = [];
   #cursor: string | undefined;
   #next: string | null = null;
@@ -83,7 +83,7 @@ export class KeyList {
     return this.#next !== null;
   }
 
-  /** The first page of the keys with a prefix. */
+  /** Loads the first page for a prefix. */
   open(prefix: string, isLastFirst = this.isLastFirst): Promise<void> {
     this.prefix = prefix;
     this.isLastFirst = isLastFirst;
@@ -155,7 +155,7 @@ export class KeyList {
       for (const change of this.#uncounted.splice(0)) this.#recount(change);
       this.#onChange();
     } catch {
-      // The list says what is wrong; it does without.
+      // The count is optional, and the list reports its own errors.
     }
   }
 
@@ -181,7 +181,7 @@ export class KeyList {
           } else this.#take({ kind: event as KeyChange["kind"], record: JSON.parse(data) });
         }
       } catch {
-        // Tried again below; a position that is too old is refused, and then only a reload helps.
+        // Retry below. If the position has been trimmed from the history, only a reload helps.
       }
       if (signal.aborted) return;
       if (this.watching) {
@@ -210,13 +210,13 @@ export class KeyList {
     this.#onChange();
   }
 
-  /** False if its place is on another page. */
+  /** Inserts a key in order. Returns false if it belongs on another page. */
   #insert(listed: ListedKey): boolean {
     const order = latin1OfMembers(listed);
     const at = this.keys.findIndex((one) =>
       this.isLastFirst ? latin1OfMembers(one) < order : latin1OfMembers(one) > order
     );
-    // Before a later page's first key, and after a full page's last, lie other pages.
+    // A key beyond either end belongs on the neighbouring page, if there is one.
     if (at === 0 && this.#before.length > 0 || at < 0 && this.#next !== null) return false;
     this.keys = this.keys.toSpliced(at < 0 ? this.keys.length : at, 0, listed);
     return true;

@@ -1,8 +1,8 @@
 /** @jsxRuntime automatic */
 /** @jsxImportSource hono/jsx/dom */
 /// <reference lib="dom" />
-// One key: its value as JSON, text or bytes, its revision and time to live; editing and deleting on top of the
-// revision shown. A write that finds another revision changes nothing and says so.
+// Viewer and editor for one key. Saves and deletes are compare-and-swap operations on the displayed
+// revision, so a concurrent change is reported as a conflict instead of being overwritten.
 
 import { useEffect, useRef, useState } from "hono/jsx/dom";
 import { denoKvValueText } from "../../client/deno_kv/v8_value.ts";
@@ -26,9 +26,9 @@ import {
 } from "./values.ts";
 
 const TYPES: readonly string[] = ["text/plain; charset=utf-8", "application/json"];
-/** Shown of a structure that is too long to be shown whole. */
+/** Number of items displayed for a large collection. */
 const ITEMS_SHOWN = 1000;
-/** Tries to read value and description at one revision. */
+/** Maximum attempts to read the value and its metadata at the same revision. */
 const READS_MAX = 4;
 
 interface Shown {
@@ -37,17 +37,17 @@ interface Shown {
   readonly text: string | undefined;
   readonly form: ValueForm;
   readonly seenMs: number;
-  /** The value has more items. */
+  /** Whether only the first items of a large collection were loaded. */
   readonly isPart?: boolean;
 }
 
-/** Undefined if there is no such key. */
+/** Reads a key's metadata and bytes. Returns undefined if the key does not exist. */
 async function readKey(name: KeyMembers): Promise<Shown | undefined> {
   try {
     for (let i = 0; i < READS_MAX; i++) {
       const record = await callJson<KeyRecord>(keyTarget(name));
       const seenMs = Date.now();
-      // The bytes as they are: what JSON passes through a parser does not always come out the same.
+      // Fetch the raw bytes, because parsing JSON can alter a value.
       const raw = await call(keyTarget(name, { raw: "" }));
       const bytes = new Uint8Array(await raw.arrayBuffer());
       if (revisionOfTag(raw.headers.get("etag")) !== record.revision) continue;
@@ -79,16 +79,16 @@ interface Draft {
   readonly key: string;
   readonly text: string;
   readonly contentType: string;
-  /** Seconds; empty for none. */
+  /** TTL in seconds, or empty for none. */
   readonly ttl: string;
-  /** The revision it is made on top of; 0: there must be no such key. */
+  /** Expected revision for the write. 0 means that the key must not exist. */
   readonly revision: number;
 }
 
 interface Props {
-  /** Undefined: a new one. */
+  /** The key to display, or undefined to create one. */
   readonly name: KeyMembers | undefined;
-  /** What was last seen to happen to any key. */
+  /** The latest watch event, which may be for any key. */
   readonly lastChange: KeyChange | undefined;
   readonly onCreated: (name: KeyMembers) => void;
   readonly onGone: () => void;
@@ -100,7 +100,7 @@ export function KeyViewer({ name, lastChange, onCreated, onGone }: Props) {
   const [shown, setShown] = useState<Shown | undefined>(undefined);
   const [draft, setDraft] = useState<Draft | undefined>(name === undefined ? NEW : undefined);
   const [failure, setFailure] = useState("");
-  /** The revision that stood in the way of a write; 0: the key is gone. */
+  /** Current revision reported by a failed conditional write. 0 means that the key was deleted. */
   const [conflict, setConflict] = useState<number | undefined>(undefined);
   const [gone, setGone] = useState(false);
   const [asking, setAsking] = useState(false);
@@ -126,7 +126,7 @@ export function KeyViewer({ name, lastChange, onCreated, onGone }: Props) {
     else setGone(true);
   }, [lastChange]);
 
-  /** Runs a write; a failed condition is a conflict. */
+  /** Runs a write and displays a failed condition as a conflict. */
   const write = async (send: () => Promise<unknown>, done: () => void) => {
     setBusy(true);
     setFailure("");

@@ -1,8 +1,7 @@
 /** @jsxRuntime automatic */
 /** @jsxImportSource hono/jsx/dom */
 /// <reference lib="dom" />
-// The key browser: the keys with a prefix, page by page, each to be looked at, changed and deleted. Everything follows
-// what others do meanwhile; nothing is written but on top of the revision that was shown.
+// The key browser tab: a live, paginated list of the keys with a prefix, next to the key viewer.
 
 import { useEffect, useRef, useState } from "hono/jsx/dom";
 import type { KeyMembers } from "../../client/forms/key.ts";
@@ -15,7 +14,7 @@ import { keyLabel, sameKey } from "./values.ts";
 
 const TYPING_PAUSE_MS = 200;
 
-/** What is left of a time to live; undefined if it has none. */
+/** Returns the remaining TTL, or undefined if the key has none. */
 function ttlLeftMs({ ttlMs, seenMs }: Pick<ListedKey, "ttlMs" | "seenMs">, nowMs: number) {
   return ttlMs === undefined ? undefined : Math.max(0, ttlMs - (nowMs - seenMs));
 }
@@ -52,7 +51,7 @@ export function Keys() {
       keys.open(next.prefix, next.isLastFirst);
     };
     addEventListener("hashchange", onHash);
-    // Times to live run down, and marks of change fade.
+    // Redraw every second to count down TTLs and clear highlights.
     const clock = setInterval(() => redraw((count: number) => count + 1), 1000);
     return () => {
       removeEventListener("hashchange", onHash);

@@ -1,18 +1,19 @@
-// What the page's address says of the key browser, so that a link leads to a prefix or to a key. Pure.
+// Converts between the key browser's state and the URL fragment, so that prefixes and keys can be
+// linked.
 
 import type { KeyMembers } from "../../client/forms/key.ts";
 
 export interface KeysPlace {
   readonly prefix: string;
-  /** From the last key to the first. */
+  /** Whether the order is descending. */
   readonly isLastFirst: boolean;
-  /** The key that is shown. */
+  /** The selected key. */
   readonly name: KeyMembers | undefined;
 }
 
 const VIEW = "#keys";
 
-/** Undefined if the address is that of another view. */
+/** Parses a URL fragment. Returns undefined if it refers to another tab. */
 export function keysPlaceOf(hash: string): KeysPlace | undefined {
   const [view, query = ""] = hash.split("?", 2);
   if (view !== VIEW) return undefined;

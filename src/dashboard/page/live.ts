@@ -1,40 +1,40 @@
 /// <reference lib="dom" />
-// Keeps the view current: reads the node's stream, begins again when it breaks, and tells the parts that draw. Holds
-// what has to be remembered between views: histories, rates, how fast moves go.
+// Observable store for the current cluster view. It reads the node's event stream, reconnects on
+// failure, and derives rates and move estimates from consecutive views.
 
 import { type DashboardFrame, type DashboardView, viewAfter } from "../view.ts";
 import { ApiError, errorText } from "./client.ts";
 import { sharedEvents } from "./tabs.ts";
 import { WorkHistory } from "./work_history.ts";
 
-/** `refused`: not without (another) token. `lost`: the node does not answer; tried again and again. */
+/** Connection state. `refused` needs a valid token; `lost` is retried indefinitely. */
 type Connection = "connecting" | "live" | "lost" | "refused";
 
 const EVENTS_PATH = "/dashboard/events";
 const RETRY_MS = 700;
-/** The node sends something every second. */
+/** Idle timeout for the stream. The node sends an event every second. */
 const SILENCE_MS_MAX = 6_000;
-/** Weight of the newest rate in what is shown. */
+/** Weight of the newest sample in exponential moving averages. */
 const SMOOTHING = 0.4;
 const RATE_GAP_MS = 950;
 
 interface Progress {
   readonly atMs: number;
   readonly left: number;
-  /** Bytes or entries a second. */
+  /** Rate in bytes or entries per second. */
   readonly perSecond?: number;
 }
 
 export class Live {
   view: DashboardView | undefined;
   connection: Connection = "connecting";
-  /** Why it is not live. */
+  /** The reason why the connection is not live. */
   reason = "";
-  /** Local time of the last view. */
+  /** Local time at which the last view arrived. */
   seenMs = 0;
   readonly history = new WorkHistory();
   readonly #listeners = new Set<() => void>();
-  /** Entries a second by partition, smoothed. */
+  /** Smoothed committed entries per second, by partition. */
   readonly loads = new Map<number, number>();
   #commits = new Map<number, number>();
   #commitsMs = 0;
@@ -46,7 +46,7 @@ export class Live {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Connects, now or again, as after another token was given. */
+  /** Connects or reconnects, for example after the token has changed. */
   restart(): void {
     this.#attempt?.abort();
     const attempt = this.#attempt = new AbortController();
@@ -143,7 +143,9 @@ export class Live {
     for (const key of this.#moves.keys()) if (!present.has(key)) this.#moves.delete(key);
   }
 
-  /** How long what is being sent for a move takes at the present pace; undefined if that is not known yet. */
+  /**
+   * Estimates the remaining time of a move's current transfer. Returns undefined without a rate.
+   */
   moveLeftMs(partition: number, beganEpoch: number, isBytes: boolean): number | undefined {
     const known = this.#moves.get(`${partition} ${beganEpoch} ${isBytes}`);
     if (known?.perSecond === undefined || known.perSecond <= 0) return undefined;

@@ -1,7 +1,7 @@
 /** @jsxRuntime automatic */
 /** @jsxImportSource hono/jsx/dom */
 /// <reference lib="dom" />
-// Where the page begins.
+// Browser entry point of the dashboard.
 
 import { render } from "hono/jsx/dom";
 import { App } from "./app.tsx";

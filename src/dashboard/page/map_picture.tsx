@@ -1,8 +1,8 @@
 /** @jsxRuntime automatic */
 /** @jsxImportSource hono/jsx/dom */
 /// <reference lib="dom" />
-// The partition map of a large cluster as a picture: nodes down, partitions across, in as many bands as the width
-// needs. The pointer tells what is under it; arrow keys walk, Enter opens.
+// Canvas rendering of the partition map for large clusters. Rows are nodes and columns are
+// partitions, wrapped into as many bands as the width requires.
 
 import { useRef, useState } from "hono/jsx/dom";
 import type { DashboardView, PartitionRow } from "../view.ts";
@@ -15,11 +15,11 @@ const COLUMN_MIN = 4;
 const COLUMN_MAX = 22;
 const ROW_MIN = 5;
 const ROW_MAX = 20;
-/** Of one band. */
+/** Target height of one band in pixels. */
 const HEIGHT_AIM = 250;
 const BAND_GAP = 26;
 const LABEL_TOP = 14;
-/** Named one by one above the picture. */
+/** Maximum number of unhealthy partitions listed above the map. */
 const TROUBLE_SHOWN = 12;
 
 const COLOURS: Readonly<Record<CellKind, string>> = {
@@ -32,7 +32,7 @@ const COLOURS: Readonly<Record<CellKind, string>> = {
   broken: "broken",
   silent: "silent",
 };
-/** Drawn last, so that what is wrong is on top. */
+/** Cell kinds that are drawn last, so that they stay on top. */
 const LOUD: ReadonlySet<CellKind> = new Set(["broken", "behind", "adding", "removing"]);
 
 interface Layout {
@@ -50,7 +50,7 @@ function layoutOf(width: number, partitions: number, members: number): Layout {
   const column = Math.max(COLUMN_MIN, Math.min(COLUMN_MAX, Math.floor(room / partitions)));
   const most = Math.max(1, Math.floor(room / column));
   const bands = Math.ceil(partitions / most);
-  // Bands of equal length look like what they are: one map, folded.
+  // Give all bands the same length, so that they read as one wrapped map.
   const perBand = Math.ceil(partitions / bands);
   const row = Math.max(ROW_MIN, Math.min(ROW_MAX, Math.floor(HEIGHT_AIM / members)));
   const height = bands * (LABEL_TOP + members * row) + (bands - 1) * (BAND_GAP - LABEL_TOP) + 4;
@@ -96,7 +96,7 @@ function draw(
     context.textAlign = "right";
     const silentAt = members.findIndex(isSilent);
     members.forEach((member, i) => {
-      // A name takes the room of several rows; one that matters takes it from its neighbours.
+      // A label spans several rows. The first unreachable member's label displaces its neighbours.
       const isNear = silentAt >= 0 && Math.abs(i - silentAt) < everyName && i !== silentAt;
       if ((i % everyName !== 0 || isNear) && i !== silentAt) return;
       context.fillStyle = isSilent(member) ? bad : dim;
@@ -141,7 +141,7 @@ function nameOf({ partition }: PartitionRow): string {
   return partition === 0 ? "M" : String(partition);
 }
 
-/** Partitions that need an operator's attention. */
+/** Returns the partitions that have no reachable leader, or a damaged or lagging replica. */
 function troubled({ partitions, members }: DashboardView): PartitionRow[] {
   return partitions.filter(({ leader, replicas }) =>
     leader === undefined || isSilent(members[leader]) ||

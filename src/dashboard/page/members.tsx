@@ -1,7 +1,7 @@
 /** @jsxRuntime automatic */
 /** @jsxImportSource hono/jsx/dom */
 /// <reference lib="dom" />
-// The members: how each of them is, and what can be done with it.
+// The members table, with dialogs for a member's details and for adding a node.
 
 import { useState } from "hono/jsx/dom";
 import type { DashboardView, MemberRow } from "../view.ts";
@@ -11,7 +11,7 @@ import { Fact } from "./partition_map.tsx";
 import { Dialog, Section } from "./ui.tsx";
 import { addVerb, Confirm, memberVerbs, type Verb, VerbList } from "./verbs.tsx";
 
-/** Less is still told as right: clocks are read through messages that take their time. */
+/** Smallest clock offset that is displayed. Network delay makes smaller offsets unreliable. */
 const CLOCK_ERROR_SHOWN_MS = 100;
 const CLOCK_ERROR_BAD_MS = 1_000;
 
@@ -76,7 +76,9 @@ const COLUMNS: readonly Column[] = [
   { name: "Up", text: (one) => orDash(one.uptimeMs, duration) },
 ];
 
-/** More members than this are shown on demand only; those that need a look come first. */
+/**
+ * Largest member list that is shown in full. A longer list is collapsed, unhealthy members first.
+ */
 const SHOWN_MAX = 16;
 const SHOWN_OF_MANY = 12;
 

@@ -1,7 +1,8 @@
 /** @jsxRuntime automatic */
 /** @jsxImportSource hono/jsx/dom */
 /// <reference lib="dom" />
-// Moves under way: what goes where, how far it is, how long it will take. Shown only while there are any.
+// Lists replica moves with their progress and estimated time. Hidden if no move is in progress or
+// blocked.
 
 import type { DashboardView, MoveRow } from "../view.ts";
 import { bytes, counted, duration, list, number } from "../words.ts";

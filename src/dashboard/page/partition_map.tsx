@@ -1,8 +1,8 @@
 /** @jsxRuntime automatic */
 /** @jsxImportSource hono/jsx/dom */
 /// <reference lib="dom" />
-// The partition map: which nodes hold a partition's replicas, which of them leads, which lag. A table where it fits, a
-// picture where there is too much of it; both open a partition's card.
+// The partition map, which shows each replica's node, role and lag, and the partition details
+// dialog. Small clusters get a table and large ones a canvas.
 
 import { useState } from "hono/jsx/dom";
 import { isSilent } from "../finding.ts";
@@ -15,10 +15,10 @@ import { Confirm, moveVerb, transferVerb, type Verb, VerbList } from "./verbs.ts
 
 const TABLE_PARTITIONS_MAX = 24;
 const TABLE_MEMBERS_MAX = 12;
-/** Fewer entries than this are on their way in any busy moment. */
+/** Lag in entries at which a replica is marked as behind. Less is normal under load. */
 const LAG_SHOWN = 100;
 
-/** What a cell looks like, and the words for it. */
+/** Display state of a replica. It is also the cell's CSS class. */
 export type CellKind =
   | "leader"
   | "voter"
@@ -71,7 +71,7 @@ function partitionName(partition: number): string {
 }
 
 function Legend({ view }: { view: DashboardView }) {
-  // Only the meta group has replicas without a vote that stay so, and only beyond its voters.
+  // Only the meta group has permanent learners, and only if there are more members than voters.
   const hasLearners = view.partitions.some(({ replicas }) =>
     replicas.some(({ role, change }) => role === "learner" && change === undefined)
   );
@@ -224,7 +224,7 @@ function FootRow(
   );
 }
 
-/** Arrow keys go from cell to cell. */
+/** Moves the focus between cells with the arrow keys. */
 function moveFocus(event: KeyboardEvent): void {
   const steps: Readonly<Record<string, readonly [number, number]>> = {
     ArrowLeft: [-1, 0],
@@ -255,7 +255,7 @@ export function partitionTitle(partition: number): string {
   return partition === 0 ? "The meta group" : `Partition ${partition}`;
 }
 
-/** Everything about one partition, and what can be done with it. */
+/** Dialog with a partition's details and its admin actions. */
 function PartitionCard(
   props: { live: Live; view: DashboardView; row: PartitionRow; onClose: () => void },
 ) {

@@ -1,7 +1,7 @@
 /** @jsxRuntime automatic */
 /** @jsxImportSource hono/jsx/dom */
 /// <reference lib="dom" />
-// Which nodes lead which hash slots, and how hot they are: a strip of all slots for every node.
+// Heat map of write load, with one strip per node that shows the hash slots that the node leads.
 
 import type { DashboardView, MemberRow, PartitionRow } from "../view.ts";
 import { counted, number, short } from "../words.ts";
@@ -11,18 +11,23 @@ import { colour, prepare, Section, useCanvas } from "./ui.tsx";
 
 const SLOTS = 16384;
 const ROWS_TALL_MAX = 12;
-/** Steps of the scale from idle to the hottest partition. */
+/** Number of colour steps above idle. */
 const HEATS = 5;
-/** The scale ends no lower: a cluster that has little to do does not look hot. */
+/**
+ * Lower bound of the scale's maximum in writes per second, so that light load does not look hot.
+ */
 const SCALE_TOP_MIN = 100;
 
-/** 0 for idle, else 1..HEATS on a logarithmic scale: one hot partition must not hide that others work. */
+/**
+ * Maps a load to 0 (idle) or 1 to `HEATS`. The scale is logarithmic so that one hot partition does
+ * not make all others look idle.
+ */
 function heatOf(load: number, hottest: number): number {
   if (load < 0.5 || hottest <= 0) return 0;
   return Math.max(1, Math.ceil(HEATS * Math.log1p(load) / Math.log1p(hottest)));
 }
 
-/** Where a strip's pieces go: to their slots' places, or side by side, the hottest first. */
+/** Segment layout: at the slots' positions, or packed with the busiest first. */
 type Placement = "slots" | "packed";
 
 interface StripProps {
@@ -31,7 +36,7 @@ interface StripProps {
   readonly hottest: number;
   readonly height: number;
   readonly placement: Placement;
-  /** Slots that fill the strip, where pieces are packed. */
+  /** Number of slots that fills a packed strip. */
   readonly slotsMax: number;
   readonly label: string;
 }

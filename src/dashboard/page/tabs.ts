@@ -1,26 +1,31 @@
 /// <reference lib="dom" />
-// One stream of views for all tabs and windows of a browser that show a node's dashboard: one of them reads it and
-// tells the others. Browsers open six connections to a host, for all of them together. No tab depends on another for
-// longer than it takes to notice that it has gone.
+// Shares one event stream among a browser's dashboard tabs by electing a reader over a
+// `BroadcastChannel`. Browsers allow only six connections per host across all tabs.
+//
+// 1. A new tab broadcasts `ask`. The current reader replies with the full view and then relays each
+//    event.
+// 2. If no reply arrives within a randomized timeout, the tab opens the stream itself.
+// 3. If two tabs read concurrently, the tab with the higher random ID yields.
+// 4. A reader that stops broadcasts `bye`. If it crashes, the others time out and take over.
 
 import type { ServerEvent } from "../../client/watches/sse.ts";
 import { events, shown, storedToken } from "./client.ts";
 
-/** For the tab that reads the stream to answer a new one. */
+/** Maximum wait for the reader to reply to `ask`. */
 const ANSWER_MS = 150;
-/** Views come every second: after this long without one, the tab that passed them on has gone. */
+/** Time without an event after which the reader is presumed dead. Events arrive every second. */
 const SILENCE_MS = 2_500;
 
 type Message =
-  /** A tab is looking for the one that reads the stream. */
+  /** A tab is looking for the current reader. */
   | { readonly kind: "ask" }
   | { readonly kind: "event"; readonly from: string; readonly event: ServerEvent }
-  /** The tab that read the stream does so no more. */
+  /** The reader has stopped reading the stream. */
   | { readonly kind: "bye" };
 
 /**
- * The events of the stream at `path`, read here or told by another tab, until they end, as for `events`. `whole` makes
- * a first event for a new tab, since those of the stream say what has changed.
+ * Yields the events at `path`, read directly or relayed by another tab. Events are deltas, so
+ * `whole` must return a full-state event for a tab that joins later.
  */
 export async function* sharedEvents(
   path: string,
@@ -28,7 +33,7 @@ export async function* sharedEvents(
   whole: () => ServerEvent | undefined,
 ): AsyncGenerator<ServerEvent> {
   await shown(signal);
-  // A tab with another token, or none, is told nothing.
+  // The channel name includes the token, so that only tabs with the same token share data.
   const channel = new BroadcastChannel(`pontoon ${path} ${storedToken()}`);
   const own = crypto.getRandomValues(new Uint32Array(2)).join();
   const stop = new AbortController();
@@ -48,7 +53,7 @@ export async function* sharedEvents(
       channel.onmessage = ({ data }: MessageEvent<Message>) => {
         const first = data.kind === "ask" ? whole() : undefined;
         if (first !== undefined) tell({ kind: "event", from: own, event: first });
-        // Two began at once: one of them goes on.
+        // Two tabs are reading concurrently. The lower ID wins.
         if (data.kind !== "event" || data.from > own) return;
         hasOther = true;
         yieldTo();
@@ -74,7 +79,7 @@ export async function* sharedEvents(
   }
 }
 
-/** What another tab tells, until it falls silent or `signal` fires. */
+/** Yields the events that another tab relays, until they time out or `signal` is aborted. */
 async function* told(
   channel: BroadcastChannel,
   signal: AbortSignal,
@@ -101,7 +106,7 @@ async function* told(
       if (isLeft) {
         isLeft = false;
         tell({ kind: "ask" });
-        // Tabs that lost the same one don't all begin at once.
+        // Add jitter so that tabs that lost the same reader do not all take over together.
         patienceMs = ANSWER_MS * (0.5 + Math.random() / 2);
       }
       if (waiting.length === 0) {

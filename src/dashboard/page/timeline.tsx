@@ -1,7 +1,7 @@
 /** @jsxRuntime automatic */
 /** @jsxImportSource hono/jsx/dom */
 /// <reference lib="dom" />
-// What happened lately, newest first.
+// Timeline of recent cluster events, newest first.
 
 import { useState } from "hono/jsx/dom";
 import { happeningWords } from "../happening_words.ts";

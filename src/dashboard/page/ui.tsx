@@ -1,13 +1,13 @@
 /** @jsxRuntime automatic */
 /** @jsxImportSource hono/jsx/dom */
 /// <reference lib="dom" />
-// Small parts that the page is made of: signs, dialogs, and the hook that draws again when the view changes.
+// Shared components and hooks of the dashboard: sections, dialogs, canvases and live updates.
 
 import type { Child } from "hono/jsx";
 import { useEffect, useRef, useState } from "hono/jsx/dom";
 import type { Live } from "./live.ts";
 
-/** Draws the component again whenever something changes. */
+/** Re-renders the component whenever the store changes. */
 export function useLive(live: Live): void {
   const [, redraw] = useState(0);
   useEffect(() => {
@@ -15,7 +15,7 @@ export function useLive(live: Live): void {
     return live.subscribe(() => {
       if (asked) return;
       asked = true;
-      // Not requestAnimationFrame: a tab in the background still names its state in the title.
+      // `requestAnimationFrame` does not run in a background tab, whose title must still update.
       queueMicrotask(() => {
         asked = false;
         redraw((count: number) => count + 1);
@@ -24,7 +24,7 @@ export function useLive(live: Live): void {
   }, []);
 }
 
-/** Calls `draw` after mounting and whenever the element's width or the colours change. */
+/** Calls `draw` after each render and whenever the parent's size or the colour theme changes. */
 export function useCanvas(
   draw: (canvas: HTMLCanvasElement, width: number) => void,
 ): { current: HTMLCanvasElement | null } {
@@ -49,7 +49,7 @@ export function useCanvas(
   return ref;
 }
 
-/** Calls `listener` when the page goes over to other colours. */
+/** Calls `listener` when the colour theme changes. Returns an unsubscribe function. */
 export function onColours(listener: () => void): () => void {
   const media = matchMedia("(prefers-color-scheme: dark)");
   media.addEventListener("change", listener);
@@ -60,12 +60,12 @@ export function onColours(listener: () => void): () => void {
   };
 }
 
-/** A colour of the style sheet. */
+/** Returns the value of a CSS colour variable. */
 export function colour(name: string): string {
   return getComputedStyle(document.documentElement).getPropertyValue(`--${name}`).trim();
 }
 
-/** Sizes a canvas for the screen's density and gives its context, scaled and cleared. */
+/** Sizes a canvas for the device pixel ratio and returns its scaled, cleared context. */
 export function prepare(
   canvas: HTMLCanvasElement,
   width: number,
@@ -97,7 +97,7 @@ export function Section(
   );
 }
 
-/** A modal dialog; Escape, the backdrop and its button close it. */
+/** A modal dialog that closes on Escape, a backdrop click or its close button. */
 export function Dialog(
   props: { title: string; wide?: boolean; onClose: () => void; children?: Child },
 ) {

@@ -1,13 +1,13 @@
 /// <reference lib="dom" />
-// Keys and values on their way between the API and a person: as JSON laid out, as text, as bytes. Pure; never
-// changes a value by showing it.
+// Pure helpers that address keys and format values as JSON, text or a hex dump without altering
+// their contents.
 
 import { denoKvKeyOf } from "../../client/deno_kv/key_parts.ts";
 import { textOfValue } from "../../client/deno_kv/v8_value.ts";
 import { base64UrlOfLatin1, bytesOfLatin1 } from "../../client/forms/base64.ts";
 import { type KeyMembers, latin1OfMembers } from "../../client/forms/key.ts";
 
-/** A record without its value, as a scan with `keysOnly` gives it. */
+/** A record without its value, as returned by a `keysOnly` scan. */
 export interface KeyRecord extends KeyMembers {
   readonly revision: number;
   readonly createRevision: number;
@@ -17,9 +17,9 @@ export interface KeyRecord extends KeyMembers {
 
 export type ValueForm = "json" | "text" | "bytes";
 
-/** Levels that are set in: a hundred thousand would be gigabytes of spaces. */
+/** Maximum indentation depth. Without it, output size would be quadratic in the nesting depth. */
 const INDENTED_MAX = 50;
-/** Bytes shown of what is neither JSON nor text. */
+/** Maximum number of bytes in a hex dump. */
 export const HEX_SHOWN_BYTES = 4096;
 const HEX_ROW = 16;
 
@@ -27,23 +27,23 @@ export function sameKey(a: KeyMembers, b: KeyMembers): boolean {
   return a.key === b.key && a.key64 === b.key64;
 }
 
-/** Where the API has the key. A path can't carry every key; a query can. */
+/** Builds a key's URL. It uses `key64`, because some keys cannot be expressed in a path. */
 export function keyTarget(name: KeyMembers, parameters: Record<string, string> = {}): string {
   const query = new URLSearchParams({
     key64: base64UrlOfLatin1(latin1OfMembers(name)),
     ...parameters,
   });
-  // Flags without a value, such as raw, are written without one.
+  // Write valueless flags such as `raw` without the equals sign.
   return `/key?${query.toString().replace(/=(?=&|$)/g, "")}`;
 }
 
-/** The revision that an entity tag names, whatever form and cluster stand after it. */
+/** Parses the revision from an ETag, ignoring its representation and cluster ID suffixes. */
 export function revisionOfTag(tag: string | null): number | undefined {
   const digits = tag === null ? null : /^"(\d+)[".]/.exec(tag);
   return digits === null ? undefined : Number(digits[1]);
 }
 
-/** As people know the key: one of a Deno KV database by the database and its parts. */
+/** Formats a key for display. A Deno KV key is shown as its database name and key parts. */
 export function keyLabel(name: KeyMembers): string {
   const { key, key64 } = name;
   const denoKv = (key64 !== undefined || key?.startsWith("{deno/")) &&
@@ -52,13 +52,13 @@ export function keyLabel(name: KeyMembers): string {
   return key ?? `base64url:${key64}`;
 }
 
-/** How a value is best shown; `text` is absent if the bytes are not UTF-8. */
+/** Chooses the display format of a value. `text` is undefined if the bytes are not UTF-8. */
 export function formOf(contentType: string, text: string | undefined): ValueForm {
-  // What programs of Deno KV wrote is shown as their value, and is no text to be edited.
+  // Deno KV values are decoded for display and must not be edited as text.
   if (text === undefined || contentType.startsWith("application/vnd.deno.kv.")) return "bytes";
   if (/^application\/(?:json|[\w.-]+\+json)\b/i.test(contentType)) return "json";
   if (/^text\//i.test(contentType)) return "text";
-  // Characters below the space, but for tabs and ends of lines.
+  // Control characters other than whitespace indicate binary data.
   return /[^\t-\r -\uffff]/.test(text) ? "bytes" : "text";
 }
 
@@ -71,8 +71,8 @@ export function textOrUndefined(bytes: Uint8Array): string | undefined {
 }
 
 /**
- * JSON over several lines. Moves white space only: numbers too long for a double, order and doubled members stay
- * as they are. The text must be valid JSON.
+ * Pretty-prints valid JSON by changing only whitespace, which preserves large numbers, field order
+ * and duplicate fields.
  */
 export function prettyJson(json: string): string {
   let out = "";
@@ -97,7 +97,7 @@ export function prettyJson(json: string): string {
   return out;
 }
 
-/** Offset, hexadecimal and ASCII, sixteen bytes a line. */
+/** Formats bytes as offset, hexadecimal and ASCII, 16 bytes per line. */
 export function hexDump(bytes: Uint8Array): string {
   const lines: string[] = [];
   const shown = bytes.subarray(0, HEX_SHOWN_BYTES);

@@ -1,7 +1,8 @@
 /** @jsxRuntime automatic */
 /** @jsxImportSource hono/jsx/dom */
 /// <reference lib="dom" />
-// Admin verbs: what each means in plain words before it is done, and what came of it.
+// The dashboard's admin actions (transfer, move, drain, remove, activate and add), and the
+// confirmation step that explains an action before it runs.
 
 import type { Child } from "hono/jsx";
 import { useState } from "hono/jsx/dom";
@@ -9,10 +10,10 @@ import type { DashboardView, MemberRow } from "../view.ts";
 import { counted } from "../words.ts";
 import { errorText, post } from "./client.ts";
 
-/** Something that an operator can have done. */
+/** An admin action and the request that performs it. */
 export interface Verb {
   readonly label: string;
-  /** What will happen, as a question's answer. */
+  /** Description of the effect, shown before the operator confirms. */
   readonly meaning: string;
   readonly confirm: string;
   readonly danger?: boolean;
@@ -99,7 +100,7 @@ export function addVerb(peer: string): Verb {
   };
 }
 
-/** Asks, does it, and says what came of it. */
+/** Asks for confirmation, sends the request and displays any error. */
 export function Confirm(props: { verb: Verb; onBack: () => void; onDone: () => void }) {
   const { verb } = props;
   const [busy, setBusy] = useState(false);
@@ -135,7 +136,7 @@ export function Confirm(props: { verb: Verb; onBack: () => void; onDone: () => v
   );
 }
 
-/** A row of buttons, each a verb. */
+/** A row with one button per action. */
 export function VerbList(
   props: { title: Child; verbs: readonly Verb[]; onPick: (verb: Verb) => void },
 ) {

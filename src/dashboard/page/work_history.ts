@@ -1,9 +1,10 @@
-// Rates and latencies over the last minutes, from counters that only grow. Pure: views in, samples out.
+// Derives a ten-minute time series of rates and latency quantiles from the members' cumulative
+// counters and histograms.
 
 import { DURATION_BOUNDS_SECONDS } from "../../base/histogram.ts";
 import type { DashboardView, MemberRow, WorkName, WorkRow } from "../view.ts";
 
-/** What is drawn: some kinds of work together make one line. */
+/** The chart series. `other` combines several operation types. */
 const LINES = ["put", "get", "scan", "other", "sync", "apply"] as const;
 export type Line = typeof LINES[number];
 
@@ -17,14 +18,14 @@ const WORKS_OF: Readonly<Record<Line, readonly WorkName[]>> = {
 };
 
 const SAMPLES_KEPT_MAX = 600;
-/** Reports are up to a second old, so that a shorter span would show their jitter. */
+/** Sliding window for rates. Reports are up to a second old, so a shorter window would jitter. */
 const SPAN_MS = 2_000;
 const SAMPLE_GAP_MS = 950;
 
-/** Of one line, over the span that ends at the sample. */
+/** Statistics of one series over the window that ends at the sample. */
 interface LineSample {
   readonly perSecond: number;
-  /** Absent if nothing was done. */
+  /** Median latency. Omitted if there were no operations. */
   readonly p50Ms?: number;
   readonly p99Ms?: number;
 }
@@ -34,15 +35,15 @@ export interface Sample {
   readonly lines: Readonly<Record<Line, LineSample>>;
 }
 
-/** Counters of one member as they stood. */
+/** The counters of all members at one time. */
 interface Stand {
   readonly atMs: number;
   readonly members: ReadonlyMap<string, Readonly<Record<WorkName, WorkRow>>>;
 }
 
 /**
- * The upper estimate of a quantile from bucket counts, in ms: linear within its bucket, as Prometheus does.
- * Undefined if the counts are all zero.
+ * Estimates a quantile in milliseconds from histogram buckets by linear interpolation, as
+ * Prometheus does. Returns undefined if all counts are zero.
  */
 export function quantileMs(counts: readonly number[], quantile: number): number | undefined {
   const total = counts.reduce((sum, count) => sum + count, 0);
@@ -68,10 +69,10 @@ export class WorkHistory {
     return this.#samples;
   }
 
-  /** Takes a view in; true if that made a sample. */
+  /** Records a view. Returns whether it produced a new sample. */
   push({ atMs, members }: Pick<DashboardView, "atMs" | "members">): boolean {
     const last = this.#stands.at(-1);
-    // The node's wall clock may jump back; then the history begins anew.
+    // Restart the window if the node's wall clock has jumped backwards.
     if (last !== undefined && atMs < last.atMs) this.#stands = [];
     else if (last !== undefined && atMs - last.atMs < SAMPLE_GAP_MS) return false;
     const stand: Stand = { atMs, members: new Map(members.flatMap(workOf)) };
@@ -96,7 +97,7 @@ function sampleBetween(from: Stand, to: Stand): Sample {
     const counts = new Array<number>(DURATION_BOUNDS_SECONDS.length + 1).fill(0);
     for (const [nodeId, now] of to.members) {
       const before = from.members.get(nodeId);
-      // Nothing is known of what a member did that has just begun to report.
+      // A member that has just started reporting has no baseline.
       if (before === undefined) continue;
       for (const work of WORKS_OF[line]) {
         // A restarted node counts from zero.

@@ -1,4 +1,4 @@
-// The dashboard of a real cluster in a real browser follows a leader's death and return.
+// Browser test of the dashboard on a real cluster while a leader is killed and restarted.
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { until } from "../../../scripts/support/wait.ts";
@@ -25,7 +25,7 @@ Deno.test({
       for (const words of ["4 partitions", "3 nodes", "Disk syncs"]) {
         assertStringIncludes(await page.locator("body").innerText(), words);
       }
-      // The balance of leaders sees to it that another node leads something.
+      // Leader balancing ensures that another node leads some partition.
       const [partition, victim] = await until("another node leads", PATIENCE_MS, async () => {
         for (const one of [1, 2, 3, 4]) {
           const name = await shownLeader(page, one);
@@ -34,11 +34,11 @@ Deno.test({
         }
         return undefined;
       });
-      // Told by the node itself, in its next report.
+      // The event arrives with that node's next report.
       await page.waitForSelector(`.timeline >> text=${victim.name} started`);
       await cluster.kill(victim);
       await page.waitForSelector(`.health >> text=${victim.name}`);
-      // What the node knows and what the page shows, both looked at all the time.
+      // Poll the node and the page concurrently to measure the display delay.
       const known = until("the node knows the new leader", PATIENCE_MS, async () => {
         const name = await leaderName(asked, partition);
         return name !== "" && name !== victim.name ? performance.now() : undefined;
@@ -55,7 +55,7 @@ Deno.test({
       const row = page.locator(".members tbody tr", { hasText: victim.name });
       assertStringIncludes(await row.innerText(), "silent");
       cluster.spawn(victim);
-      // Whether its silence ever was an event of its own depends on how soon it is back.
+      // The timeline is not checked, because a quick restart produces no liveness event.
       await waitUntilWell(page);
     });
   },

@@ -1,4 +1,5 @@
-// The key browser of a real cluster: looking, paging, editing on top of what was shown, following what others do.
+// Browser tests of the key browser on a real cluster: paging, value formats, live updates and
+// conditional edits.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import type { Page } from "playwright-core";
@@ -32,12 +33,12 @@ async function read(http: string, key: string): Promise<string> {
 }
 
 const JSON_TYPE = "application/json";
-/** No double holds it: a value that went through a parser would show. */
+/** JSON with a number that exceeds double precision, so parsing it would change it. */
 const BIG = '{"id":12345678901234567890,"tags":["a","b"]}';
 
 async function openKeys(page: Page, prefix: string): Promise<void> {
   await waitUntilWell(page);
-  // The field is reached by the keyboard alone, by people who don't wait for it.
+  // Type without waiting for the field, to exercise keystroke buffering.
   await page.keyboard.type(`/${prefix}`);
   await page.waitForSelector("#prefix:focus");
   assertEquals(await page.inputValue("#prefix"), prefix);
@@ -56,7 +57,7 @@ Deno.test({
     await put(http, "form/json", BIG, JSON_TYPE);
     await put(http, "form/text", "grüß <b>dich</b>", "text/plain; charset=utf-8");
     await put(http, "form/bytes", new Uint8Array([0, 255, 65]), "application/octet-stream");
-    // Kept and sent compressed, with an entity tag of its own.
+    // This value is stored and sent compressed, so its ETag has a different form.
     await put(http, "form/long", "long ".repeat(5000), "text/plain; charset=utf-8");
     await put(http, "form/..", "dots", "text/plain", "?ttl=9000");
     await withPage(`http://${http}/`, async (page) => {
@@ -78,7 +79,7 @@ Deno.test({
         "page/59",
       );
 
-      // What is new on other pages is told, and an address leads to a key.
+      // A new key on another page is announced, and the URL links to the selected key.
       await page.waitForSelector(".watch.on");
       await put(other, "page/0", "first", "text/plain");
       await page.click(".beyond >> text=page/0");
@@ -135,7 +136,7 @@ Deno.test({
       await page.fill("textarea", text.replace('"a"', '"mine"'));
       await page.click("text=Save on top of revision");
       await page.waitForSelector(".value >> text=mine");
-      // White space is all that the editor may have changed beside what was typed.
+      // Apart from the typed change, the editor may alter only whitespace.
       const stored = await read(http, "doc");
       assertEquals(stored.replace(/\s/g, ""), BIG.replace('"a"', '"mine"'));
 
@@ -151,7 +152,7 @@ Deno.test({
       await page.waitForSelector(".value >> text=me");
       assertEquals(await read(http, "doc"), '{"from":"me"}');
 
-      // What is no JSON is refused with the node's words, and nothing of the edit is lost.
+      // Invalid JSON shows the node's error and preserves the draft.
       await page.click("button >> text=Edit");
       await page.fill("textarea", '{"from":');
       await page.click("text=Save on top of revision");

@@ -1,4 +1,5 @@
-// The page at 50 nodes and 1024 partitions, of views made up for it; and how it fits a phone.
+// Browser tests of the dashboard on synthetic views: 50 nodes with 1,024 partitions, a phone-sized
+// viewport and a lost connection.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import type { Page } from "playwright-core";
@@ -6,7 +7,7 @@ import { viewOf, withMember, withPartitions } from "../views.ts";
 import { browserTest } from "../../support/browser.ts";
 import { FakeDashboard, withPage } from "./page_host.ts";
 
-/** Every node follows the meta group; those beyond its voters have no vote. */
+/** A large view in which every node that is not a meta group voter is a meta group learner. */
 const LARGE = withPartitions(viewOf(50, 1024), ({ partition }) => partition === 0, (row) => {
   const held = new Set(row.replicas.map(({ member }) => member));
   const others = Array.from({ length: 50 }, (_, member) => member).filter((one) => !held.has(one));
@@ -15,7 +16,7 @@ const LARGE = withPartitions(viewOf(50, 1024), ({ partition }) => partition === 
 });
 const SILENT = { reachable: false, status: "dead", statusForMs: 40_000 } as const;
 
-/** How many pixels of the map have a colour of the style sheet. */
+/** Counts the map's pixels that have the given CSS colour. */
 function pixels(page: Page, name: string): Promise<number> {
   return page.evaluate(`(() => {
     const canvas = document.querySelector(".picture canvas");
@@ -53,7 +54,7 @@ Deno.test({
       await page.waitForSelector(".health.broken");
       assertStringIncludes(await page.locator(".sentence").innerText(), "n17 stopped answering");
       assert(await pixels(page, "behind") > 0);
-      // Whose node is silent comes first among many.
+      // The unreachable member sorts first.
       assertStringIncludes(await page.locator(".members tbody tr").first().innerText(), "n17");
       await page.click(".trouble button >> nth=0");
       await page.waitForSelector("dialog[open] >> text=Hand leadership to");

@@ -1,4 +1,4 @@
-// A browser with the dashboard in it: of a real node, or of a server that sends views made up for the purpose.
+// Helpers for the dashboard's browser tests, including a fake server that streams synthetic views.
 
 import { assertEquals } from "@std/assert";
 import type { Page } from "playwright-core";
@@ -7,10 +7,10 @@ import type { DashboardView } from "../../../src/dashboard/view.ts";
 import { until } from "../../../scripts/support/wait.ts";
 import { withWindow } from "../../support/browser.ts";
 
-/** How long a condition may take on a machine that is busy with everything else. */
+/** Timeout for conditions, long enough for a heavily loaded machine. */
 export const PATIENCE_MS = 90_000;
 
-/** Opens `url` and fails if the page throws or asks for anything that is not its own node's. */
+/** Opens `url` and runs `body`. Fails on page errors, CSP violations and cross-origin requests. */
 export function withPage(
   url: string,
   body: (page: Page) => Promise<void>,
@@ -21,7 +21,7 @@ export function withPage(
     const problems: string[] = [];
     page.on("pageerror", (error) => problems.push(error.message));
     page.on("console", (message) => {
-      // What the content policy stops is told here. A node that is killed on purpose is too.
+      // Check only CSP violations, because deliberately killed nodes also cause console errors.
       if (/Content Security Policy/.test(message.text())) problems.push(message.text());
     });
     page.on("request", (request) => {
@@ -35,7 +35,7 @@ export function withPage(
   });
 }
 
-/** Waits until the page finds nothing wrong, but for disks that other tests keep busy: of those it tells for a minute. */
+/** Waits until the banner is healthy. Ignores disk warnings, which parallel tests can cause. */
 export async function waitUntilWell(page: Page): Promise<void> {
   await until("the page finds nothing wrong", PATIENCE_MS, async () =>
     await page.evaluate(`(() => {
@@ -46,7 +46,7 @@ export async function waitUntilWell(page: Page): Promise<void> {
     })()`) as boolean);
 }
 
-/** The node that is shown as leading a partition, once it is another than `not`. */
+/** Waits until the map shows a leader other than `not` for the partition, and returns its name. */
 export function shownLeader(page: Page, partition: number, not = ""): Promise<string> {
   return until(`partition ${partition} is shown with another leader`, PATIENCE_MS, async () => {
     const name = await page.evaluate(`(() => {
@@ -60,16 +60,16 @@ export function shownLeader(page: Page, partition: number, not = ""): Promise<st
   });
 }
 
-/** Serves the page with made-up views. */
+/** Serves the dashboard with synthetic views. */
 export class FakeDashboard implements AsyncDisposable {
   readonly url: string;
   readonly #server: Deno.HttpServer<Deno.NetAddr>;
   readonly #streams = new Set<ReadableStreamDefaultController<Uint8Array>>();
-  /** What the page posted. */
+  /** POST requests received from the page. */
   readonly posts: { path: string; type: string | null; body: unknown }[] = [];
   #view: DashboardView;
   #refuses = false;
-  /** A node says something every second, also when nothing has changed. */
+  /** Timer that resends the view every second, as a real node does. */
   readonly #timer = setInterval(() => this.show(this.#view), 1000);
 
   constructor(view: DashboardView) {
@@ -81,7 +81,7 @@ export class FakeDashboard implements AsyncDisposable {
     this.url = `http://127.0.0.1:${this.#server.addr.port}/`;
   }
 
-  /** Streams that are open. */
+  /** Number of open streams. */
   get streams(): number {
     return this.#streams.size;
   }
@@ -91,7 +91,9 @@ export class FakeDashboard implements AsyncDisposable {
     for (const stream of this.#streams) this.#send(stream);
   }
 
-  /** Ends all streams and opens none, or does so again. */
+  /**
+   * If `refuses` is true, closes all streams and rejects new ones. Otherwise accepts them again.
+   */
   refuse(refuses: boolean): void {
     this.#refuses = refuses;
     if (!refuses) return;

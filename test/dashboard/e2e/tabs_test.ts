@@ -1,4 +1,4 @@
-// Browsers open six connections to a host for all tabs together: tabs that are looked at share one, others need none.
+// Browser tests of connection use: visible tabs share one stream, and hidden tabs hold none.
 
 import { until } from "../../../scripts/support/wait.ts";
 import { viewOf } from "../views.ts";

@@ -1,4 +1,4 @@
-// The dashboard of a cluster that asks for tokens.
+// Browser test of the dashboard on a cluster that requires bearer tokens.
 
 import { assertEquals } from "@std/assert";
 import { TestCluster } from "../../support/cluster.ts";

@@ -1,4 +1,4 @@
-// The dashboard's admin verbs on a real cluster: each says what it means first, and then does it.
+// Browser test of the dashboard's admin actions on a real cluster.
 
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import type { Page } from "playwright-core";
@@ -7,10 +7,10 @@ import { clusterView, TestCluster } from "../../support/cluster.ts";
 import { browserTest } from "../../support/browser.ts";
 import { PATIENCE_MS, waitUntilWell, withPage } from "./page_host.ts";
 
-/** Moves take their time where everything else runs too. */
+/** Timeout for the drain, whose replica moves are slow on a loaded machine. */
 const DRAIN_PATIENCE_MS = 150_000;
 
-/** Confirms what the open card asks; false if the cluster refuses it just now. The card is closed then too. */
+/** Confirms the open dialog and closes it. Returns false if the cluster rejected the action. */
 async function confirmed(page: Page): Promise<boolean> {
   const card = page.locator("dialog[open]");
   await card.locator(".confirm .actions button").last().click();
@@ -37,7 +37,7 @@ Deno.test({
     await withPage(`http://${asked.http}/`, async (page) => {
       await waitUntilWell(page);
       const card = page.locator("dialog[open]");
-      // The balance of leaders moves them too, and may be first: then it is asked again.
+      // Retry, because leader balancing may move the leader first.
       const successor = await until("a transfer is taken", PATIENCE_MS, async () => {
         await page.locator('.map .cell[title^="Partition 2 on "]').first().click();
         const to = await card.locator(".verbs button").first().innerText();

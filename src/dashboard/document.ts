@@ -24,7 +24,7 @@ export function pageHtml(): string {
 </head>
 <body>
 <div id="root"></div>
-<noscript>The dashboard needs JavaScript. The same in plain text: GET /cluster, /metrics.</noscript>
+<noscript>The dashboard needs JavaScript. Without it, use GET /cluster and GET /metrics.</noscript>
 <script type="module">${PAGE_SCRIPT}</script>
 </body>
 </html>

@@ -42,9 +42,9 @@ export function leaderless(view: DashboardView): Finding[] {
     findings.push({
       tone: "busy",
       what: `${capital(partitionsText(partitions))} ${
-        between.length === 1 ? "changes its leader" : "change their leaders"
+        between.length === 1 ? "is changing its leader" : "are changing their leaders"
       }.`,
-      doing: "It takes some milliseconds; requests wait meanwhile.",
+      doing: "Requests wait for a few milliseconds.",
       partitions,
     });
   }
@@ -62,14 +62,14 @@ export function leaderless(view: DashboardView): Finding[] {
     findings.push({
       tone: "broken",
       what: `${capital(partitionsText(partitions))} ${
-        stuck.length === 1 ? "has" : "have"
-      } lost the majority of replicas and can’t be used.`,
+        stuck.length === 1 ? "has lost quorum and is" : "have lost quorum and are"
+      } unavailable.`,
       forMs: longest(stuck),
       doing: names.length === 0
-        ? "Too few undamaged replicas are left; an operator has to bring one back."
-        : `Nothing is lost: ${stuck.length === 1 ? "it comes" : "they come"} back by ${
-          stuck.length === 1 ? "itself" : "themselves"
-        } as soon as enough of ${list(names)} answer again. Start them with their data.`,
+        ? "Too few undamaged replicas remain; an operator must restore one."
+        : `No data is lost: service resumes automatically once enough of ${
+          list(names)
+        } are reachable again. Restart them with their data.`,
       partitions,
       members: names,
     });
@@ -85,11 +85,11 @@ export function leaderless(view: DashboardView): Finding[] {
         ? `${capital(partitionsText(partitions))} ${
           electing.length === 1 ? "has" : "have"
         } no leader.`
-        : `${list([...formerly])} stopped answering and led ${partitionsText(partitions)}.`,
+        : `${list([...formerly])} stopped responding while leading ${partitionsText(partitions)}.`,
       forMs: longest(electing),
       doing: `The other replicas are electing ${
         electing.length === 1 ? "a new leader" : "new leaders"
-      }; requests wait meanwhile. It takes a second or two.`,
+      }. Requests wait for a second or two.`,
       partitions,
     });
   }
@@ -122,11 +122,11 @@ export function lockedKeys(view: DashboardView): Finding[] {
       ? "locked keys"
       : `${list([...keys])}${count > keys.length ? " and others" : ""}`;
     const waits = named.length === 0
-      ? `The nodes are ending it: it spans ${partitionsText([...partitions])}.`
-      : `They are free once ${
+      ? `Recovery is in progress: it spans ${partitionsText([...partitions])}.`
+      : `They are unlocked once ${
         partitionsText(named)
-      } can be used again. If that is lost for good, ` +
-        `kv transactions abort ${named[0]} frees them.`;
+      } can be used again. If the loss is permanent, ` +
+        `kv transactions abort ${named[0]} unlocks them.`;
     return [{
       tone: "degraded",
       what: `${counted(count, "key")} of partition ${row.partition} ${
@@ -152,14 +152,14 @@ export function silentMembers(view: DashboardView): Finding[] {
     const forMs = member.status === "alive" ? undefined : member.statusForMs;
     return {
       tone: "degraded",
-      what: `${member.name} does not answer.`,
+      what: `${member.name} is unreachable.`,
       forMs,
       doing: `${
         held.length === 0
-          ? "It held no replica."
+          ? "It holds no replicas."
           : atTheEdge.length === 0
-          ? `The ${counted(held.length, "partition")} it holds a replica of have others enough.`
-          : `Nothing is lost${
+          ? `Enough other replicas remain for its ${counted(held.length, "partition")}.`
+          : `No data is lost${
             isElecting ? "" : " and all requests are served"
           }, but another failure would stop ${counted(atTheEdge.length, "partition")}.`
       } ${whatFollows(view, member, held.length, forMs)}`.trim(),
@@ -178,21 +178,21 @@ function whatFollows(
   if (held === 0) return "";
   const leaving = view.moves.filter(({ from }) => from.includes(member.name));
   if (leaving.length > 0) {
-    return `Its replicas are being built anew elsewhere: ${
+    return `Its replicas are being rebuilt elsewhere: ${
       counted(leaving.length, "move")
-    } under way.`;
+    } in progress.`;
   }
   const copies = Math.max(...dataPartitions(view).map((row) => voters(row).length));
   const others = view.members.filter((one) => !isSilent(one) && one.state === "active").length;
   if (others < copies) {
-    return `There is no other node to put its replicas on: start it again, or add ${
-      others + 1 === view.members.length ? "one" : "others"
+    return `No other node can take its replicas: restart it, or add ${
+      others + 1 === view.members.length ? "a node" : "nodes"
     }.`;
   }
   const leftMs = view.deadAfterMs - (forMs ?? 0);
   return leftMs > 0
-    ? `Unless it returns within ${duration(leftMs)}, its replicas are built anew on other nodes.`
-    : "Its replicas are about to be built anew on other nodes.";
+    ? `Unless it returns within ${duration(leftMs)}, its replicas will be rebuilt on other nodes.`
+    : "Its replicas are about to be rebuilt on other nodes.";
 }
 
 export function fullDisks(view: DashboardView): Finding[] {
@@ -212,9 +212,9 @@ export function fullDisks(view: DashboardView): Finding[] {
     doing: leads > 0
       ? `Writes to the ${
         counted(leads, "partition")
-      } led there are refused with “disk-full”, and nothing is lost; reads go on. Leadership is handed ` +
-        "to nodes with room. Free some space: it recovers by itself."
-      : "Its partitions are led elsewhere, and all requests are served. Free some space: it recovers by itself.",
+      } led there are rejected with “disk-full”. No data is lost and reads continue. Leadership is ` +
+        "moving to nodes with free space. Free some space; recovery is automatic."
+      : "Its partitions are led elsewhere, and all requests are served. Free some space; recovery is automatic.",
     members: names,
   }];
 }
@@ -230,9 +230,9 @@ export function fullMemories(view: DashboardView): Finding[] {
       tone: holdsData ? "broken" : "degraded",
       what: `The memory of ${list(names)} is full.`,
       doing: holdsData
-        ? "Writes that store values in the partitions held there are refused with “memory-full”, and nothing is " +
-          "lost; reads, deletes and expiry go on. Delete keys, add a node, or allow more with --memory-max."
-        : "It holds no partition, and gets none. Allow more with --memory-max.",
+        ? "Writes that store values in its partitions are rejected with “memory-full”. No data is " +
+          "lost; reads, deletes and expiry continue. Delete keys, add a node, or raise --memory-max."
+        : "It holds no partitions and will not be assigned any. Raise --memory-max.",
       members: names,
     });
   }
@@ -245,8 +245,8 @@ export function fullMemories(view: DashboardView): Finding[] {
     findings.push({
       tone: "degraded",
       what: `The memory of ${list(names)} is almost full (${percent}\u00a0%).`,
-      doing: "All requests are served; at 100\u00a0% writes that store values are refused. " +
-        "Delete keys, add a node, or allow more with --memory-max.",
+      doing: "All requests are served; at 100\u00a0% writes that store values are rejected. " +
+        "Delete keys, add a node, or raise --memory-max.",
       members: names,
     });
   }
@@ -271,8 +271,8 @@ export function damagedReplicas(view: DashboardView): Finding[] {
     found.push({
       tone: "degraded",
       what: `${list([...members])} lost acknowledged data of ${partitionsText(partitions)}.`,
-      doing: "The damage was noticed: these replicas no longer vote or answer, and the others " +
-        "replace them with fresh copies. Look at the disk.",
+      doing: "The damaged replicas no longer vote or serve requests, and are being replaced from " +
+        "healthy replicas. Check the disk.",
       partitions,
       members: [...members],
     });
@@ -285,9 +285,9 @@ export function damagedReplicas(view: DashboardView): Finding[] {
     found.push({
       tone: "busy",
       what: `${capital(partitionsText(partitions))} ${
-        waiting.length === 1 ? "has a replica that waits" : "have replicas that wait"
-      } for a snapshot.`,
-      doing: "The leaders send it; until then these replicas neither serve nor lead.",
+        waiting.length === 1 ? "has a replica" : "have replicas"
+      } waiting for a snapshot.`,
+      doing: "These replicas cannot serve or lead until their leader has sent the snapshot.",
       partitions,
     });
   }
@@ -308,7 +308,7 @@ export function laggingReplicas(view: DashboardView): Finding[] {
     what: `${behind.length === 1 ? "A replica" : "Replicas"} of ${partitionsText(partitions)} ${
       behind.length === 1 ? "is" : "are"
     } catching up.`,
-    doing: "The leader sends what is missing; requests are served meanwhile.",
+    doing: "The leader is sending the missing entries; requests are served in the meantime.",
     partitions,
   }];
 }
@@ -334,8 +334,8 @@ export function slowDisks(view: DashboardView): Finding[] {
     doing: slow.length === names.length && leads === 0
       ? `Other nodes lead ${
         names.length === 1 ? "its partitions until it has" : "their partitions until they have"
-      } been quick for a minute.`
-      : "A write needs the disks of a majority only; those that need this one wait for it.",
+      } been fast for a minute.`
+      : "A write needs only a majority of disks, but is delayed if that majority includes a slow one.",
     members: names,
   }];
 }

@@ -31,34 +31,37 @@ export function happeningWords(one: HappeningRow): HappeningWords {
     case "started":
       return { tone: "good", text: `${member} started` };
     case "suspect":
-      return { tone: "bad", text: `${member} is suspected: it answered no member that asked` };
+      return { tone: "bad", text: `${member} is suspected to be down: it responded to no probe` };
     case "dead":
-      return { tone: "bad", text: `${member} counts as gone` };
+      return { tone: "bad", text: `${member} is considered dead` };
     case "alive":
-      return { tone: "good", text: `${member} answers again` };
+      return { tone: "good", text: `${member} is reachable again` };
     case "joined":
       return { tone: "good", text: `${member} joined` };
     case "left":
-      return { tone: "change", text: `${member} is no member any more` };
+      return { tone: "change", text: `${member} left the cluster` };
     case "draining":
       return { tone: "change", text: `${member} is being drained` };
     case "leaving":
       return { tone: "change", text: `${member} is being removed` };
     case "active":
-      return { tone: "good", text: `${member} is in use again` };
+      return { tone: "good", text: `${member} is active again` };
     case "move-began":
-      return { tone: "plain", text: `${capital(partitionsText(partitions))} moves ${way(one)}` };
+      return {
+        tone: "plain",
+        text: `${capital(partitionsText(partitions))} started moving ${way(one)}`,
+      };
     case "move-done":
       return { tone: "good", text: `${capital(partitionsText(partitions))} moved ${way(one)}` };
     case "move-cancelled":
       return {
         tone: "change",
-        text: `The move of ${partitionsText(partitions)} ${way(one)} was given up`,
+        text: `The move of ${partitionsText(partitions)} ${way(one)} was cancelled`,
       };
     case "disk-low":
-      return { tone: "bad", text: `${member}’s disk is full: it refuses writes` };
+      return { tone: "bad", text: `${member}’s disk is full: it rejects writes` };
     case "disk-room":
-      return { tone: "good", text: `${member}’s disk has room again` };
+      return { tone: "good", text: `${member}’s disk has free space again` };
     case "disk-slow":
       return {
         tone: "bad",

@@ -68,14 +68,14 @@ function ownStart(view: DashboardView): { sentence: string; doing: string } | un
   if (view.waitsFor?.startsWith("loading")) {
     return {
       sentence: "This node is loading its data.",
-      doing: "It takes requests when that is done; the other nodes serve meanwhile.",
+      doing: "It accepts requests once loading is complete; the other nodes serve until then.",
     };
   }
   const uptimeMs = view.members.find(({ isSelf }) => isSelf)?.uptimeMs ?? Infinity;
   if (view.waitsFor === undefined || uptimeMs >= FINDING_MS) return undefined;
   return {
     sentence: "This node has just started.",
-    doing: "It looks for the other nodes, and catches up with them.",
+    doing: "It is connecting to the other nodes and catching up.",
   };
 }
 
@@ -84,13 +84,13 @@ function allWell(view: DashboardView): { tone: Tone; sentence: string; doing: st
   if (partitions === 0) {
     return {
       tone: "busy",
-      sentence: "This node belongs to no cluster yet.",
-      doing: "It waits for the other first nodes, or for the cluster it was told to join.",
+      sentence: "This node does not belong to a cluster yet.",
+      doing: "It is waiting for the other initial members, or for the cluster that it should join.",
     };
   }
   return {
     tone: "well",
-    sentence: "All is well.",
+    sentence: "The cluster is healthy.",
     doing: `${counted(view.members.length, "node")} and ${
       counted(partitions, "partition")
     }; every partition has a leader, and every replica is up to date.`,

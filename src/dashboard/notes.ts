@@ -18,17 +18,17 @@ export function leavingMembers(view: DashboardView): Finding[] {
     if (state === "drained") {
       return {
         tone: "note",
-        what: `${name} is drained: it holds no replica.`,
-        doing: "It can be stopped, removed, or taken back into use.",
+        what: `${name} is drained: it holds no replicas.`,
+        doing: "It can be stopped, removed or reactivated.",
         members: [name],
       };
     }
     const verb = state === "leaving" ? "being removed" : "being drained";
     return {
       tone: "busy",
-      what: `${name} is ${verb}: ${counted(replicas, "replica")} still to go.`,
+      what: `${name} is ${verb}: ${counted(replicas, "replica")} remaining.`,
       forMs: sinceLast(view, state, [name]),
-      doing: `They move to other nodes, while all requests are served.${blockedText(view)}`,
+      doing: `They are moving to other nodes while all requests are served.${blockedText(view)}`,
       members: [name],
     };
   });
@@ -36,7 +36,7 @@ export function leavingMembers(view: DashboardView): Finding[] {
 
 function blockedText({ plan }: DashboardView): string {
   const reason = plan?.blocked[0]?.reason;
-  return reason === undefined ? "" : ` Not possible yet: ${reason}.`;
+  return reason === undefined ? "" : ` Blocked: ${reason}.`;
 }
 
 export function movesUnderWay(view: DashboardView): Finding[] {
@@ -45,11 +45,11 @@ export function movesUnderWay(view: DashboardView): Finding[] {
   const waiting = plan?.waiting ?? 0;
   const [{ partition, to, from, behind, empty, sentBytes, sizeBytes }] = moves;
   const progress = sizeBytes !== undefined && sentBytes !== undefined
-    ? `${bytes(sentBytes)} of ${bytes(sizeBytes)} are there.`
+    ? `${bytes(sentBytes)} of ${bytes(sizeBytes)} sent.`
     : empty
-    ? "Its leader prepares a snapshot to send."
+    ? "Its leader is preparing a snapshot."
     : behind !== undefined && behind > 0
-    ? `${counted(behind, "entry", "entries")} to go.`
+    ? `${counted(behind, "entry", "entries")} remaining.`
     : "";
   return [{
     tone: "busy",
@@ -59,7 +59,7 @@ export function movesUnderWay(view: DashboardView): Finding[] {
     doing: [
       moves.length === 1 ? progress : "",
       waiting === 0 ? "" : `${counted(waiting, "more step")} ${waiting === 1 ? "waits" : "wait"}.`,
-      "All requests are served meanwhile.",
+      "All requests are still served.",
     ].filter((part) => part !== "").join(" "),
     partitions: moves.map((move) => move.partition),
   }];
@@ -76,7 +76,7 @@ export function wrongClocks(view: DashboardView): Finding[] {
       what: `The clock of ${name} is ${duration(Math.abs(clockErrorMs))} ${
         clockErrorMs > 0 ? "ahead" : "behind"
       }.`,
-      doing: "No data depends on it, and nothing expires early; its log lines bear wrong times.",
+      doing: "Data is unaffected and nothing expires early, but its log timestamps are wrong.",
       members: [name],
     }];
   });
@@ -91,10 +91,10 @@ export function farMembers({ members }: DashboardView): Finding[] {
     tone: "note",
     what: `${list(names)} ${far.length === 1 ? "is" : "are"} far from this node: ${
       duration(farthestMs)
-    } there and back.`,
+    } round trip.`,
     doing:
-      "Writes and elections that need votes from so far away wait for them. Keep the voters in one region; " +
-      "programs elsewhere read from a copy in their memory.",
+      "Writes and elections that need a distant voter are slower. Keep the voters in one region, " +
+      "and use client-side caches for reads elsewhere.",
     members: names,
   }];
 }
@@ -105,7 +105,7 @@ export function versionsApart({ members }: DashboardView): Finding[] {
   return [{
     tone: "note",
     what: `The nodes run different versions: ${list(versions)}.`,
-    doing: "Neighbouring versions work together while a cluster is upgraded node by node.",
+    doing: "Adjacent versions are compatible during a rolling upgrade.",
   }];
 }
 
@@ -113,9 +113,11 @@ export function fewNodes(view: DashboardView): Finding[] {
   if (view.members.length === 0 || view.members.length > 2) return [];
   return [{
     tone: "note",
-    what: view.members.length === 1 ? "There is one node only." : "There are two nodes only.",
+    what: view.members.length === 1
+      ? "The cluster has only one node."
+      : "The cluster has only two nodes.",
     doing: view.members.length === 1
-      ? "Nothing is copied elsewhere; with three nodes one may fail."
-      : "Each is needed; with three nodes one may fail.",
+      ? "Data is not replicated. Three nodes tolerate one failure."
+      : "Both are needed for a quorum. Three nodes tolerate one failure.",
   }];
 }

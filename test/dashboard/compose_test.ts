@@ -73,14 +73,14 @@ function partsOf(
   };
 }
 
-Deno.test("composeView() orders members as people count, and says who serves the page", () => {
+Deno.test("composeView() sorts members in natural order and marks the serving node", () => {
   const { members, atMs } = composeView(partsOf({}));
   assertEquals(members.map(({ name }) => name), ["n1", "n2", "n3", "n10"]);
   assertEquals(members.map(({ isSelf }) => isSelf), [true, false, false, false]);
   assertEquals([atMs, members[0].uptimeMs, members[0].leads], [77, undefined, 1]);
 });
 
-Deno.test("composeView() believes the leader of the latest term, and takes the lag from it", () => {
+Deno.test("composeView() takes the leader and lag from the highest term", () => {
   const { partitions: [row], members } = composeView(partsOf({
     a: replica({ role: "leader", term: 2, behind: { b: 99 } }),
     b: replica({ role: "leader", term: 3, behind: { a: 7 }, commitIndex: 12 }),
@@ -96,7 +96,7 @@ Deno.test("composeView() believes the leader of the latest term, and takes the l
   assertEquals(members.map(({ leads }) => leads), [0, 1, 0, 0]);
 });
 
-Deno.test("composeView() leaves out what nobody has told lately", () => {
+Deno.test("composeView() ignores stale reports", () => {
   const { partitions: [row], members } = composeView(partsOf(
     { a: replica(), b: replica({ role: "leader", term: 9 }) },
     { routing: [{ partition: 1, slots: [[0, 16384]], replicas: NODES }] },
@@ -110,7 +110,7 @@ Deno.test("composeView() leaves out what nobody has told lately", () => {
   assertEquals([members[0].uptimeMs, members[1].uptimeMs], [10, undefined]);
 });
 
-Deno.test("composeView() shows a move with what its snapshot has left", () => {
+Deno.test("composeView() reports a move's snapshot progress", () => {
   const parts = partsOf({ a: replica({ role: "leader", behind: { k: 500 } }) }, {
     moves: [{
       partition: 1,
@@ -141,7 +141,7 @@ Deno.test("composeView() shows a move with what its snapshot has left", () => {
   assertEquals(row.replicas[3].role, "learner");
 });
 
-Deno.test("composeView() calls a clock wrong by the median of at least three", () => {
+Deno.test("composeView() computes clock skew from the median of at least three clocks", () => {
   const parts = partsOf({});
   const link = (to: string, wallOffsetMs: number | null) => ({
     to,

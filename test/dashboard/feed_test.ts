@@ -31,7 +31,7 @@ async function frame(reader: Reader): Promise<DashboardFrame> {
   return JSON.parse(text.slice("event: view\ndata: ".length));
 }
 
-Deno.test("a stream begins with everything and goes on with what changed, each second and at once", async () => {
+Deno.test("a stream sends a full view, then deltas every second and on changes", async () => {
   const { clock, feed, change } = rig();
   const reader = feed.open()!.getReader();
   const first = await frame(reader);
@@ -46,16 +46,20 @@ Deno.test("a stream begins with everything and goes on with what changed, each s
   clock.pass(200);
   for (let i = 0; i < 5; i++) change();
   clock.pass(10);
-  assertEquals((await frame(reader)).epoch, 8, "a shower of changes is one event, at once");
+  assertEquals(
+    (await frame(reader)).epoch,
+    8,
+    "a burst of changes is coalesced into one immediate event",
+  );
   change();
   clock.pass(50);
   change();
   clock.pass(100);
-  assertEquals((await frame(reader)).epoch, 10, "the next one follows in a tenth of a second");
+  assertEquals((await frame(reader)).epoch, 10, "the next event follows within 100 ms");
   await reader.cancel();
 });
 
-Deno.test("nothing is composed while nobody looks", async () => {
+Deno.test("no views are composed without subscribers", async () => {
   const { clock, node, feed } = rig();
   let composed = 0;
   const { cluster } = node;
@@ -72,7 +76,7 @@ Deno.test("nothing is composed while nobody looks", async () => {
   assertEquals(composed, before);
 });
 
-Deno.test("a reader that takes its time gets the newest state, and one that takes nothing is let go", async () => {
+Deno.test("a slow reader gets the latest state, and a stalled reader is disconnected", async () => {
   const { clock, feed, change } = rig();
   const slow = feed.open()!.getReader();
   await frame(slow);
@@ -94,7 +98,7 @@ Deno.test("a reader that takes its time gets the newest state, and one that take
   await slow.cancel();
 });
 
-Deno.test("the number of streams is bounded, and they end with the node", async () => {
+Deno.test("the number of streams is bounded, and they close when the node stops", async () => {
   const { node, feed } = rig();
   const readers = Array.from({ length: DASHBOARD_STREAMS_MAX }, () => feed.open()!.getReader());
   assertEquals(feed.open(), undefined);
@@ -109,7 +113,7 @@ Deno.test("the number of streams is bounded, and they end with the node", async 
   assertEquals([feed.count, feed.open()], [0, undefined]);
 });
 
-Deno.test("GET / is a page for browsers and text for everybody else", async () => {
+Deno.test("GET / returns HTML to browsers and plain text to other clients", async () => {
   const api = new Api();
   const page = await api.get("/", { accept: "text/html,application/xhtml+xml" });
   assertEquals(page.headers.get("content-type"), "text/html; charset=utf-8");
@@ -130,7 +134,7 @@ Deno.test("GET / is a page for browsers and text for everybody else", async () =
   assertStringIncludes(text.text, "curl");
 });
 
-Deno.test("GET /dashboard/events is a stream that nothing may hold back; HEAD, POST and parameters are refused", async () => {
+Deno.test("GET /dashboard/events is an uncached stream that rejects HEAD, POST and query parameters", async () => {
   const api = new Api();
   const response = await api.app.fetch(new Request("http://127.0.0.1:7001/dashboard/events"));
   assertEquals(response.headers.get("content-type"), "text/event-stream");

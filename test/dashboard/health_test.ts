@@ -26,37 +26,37 @@ const CASES: readonly {
   readonly more?: readonly string[];
 }[] = [
   {
-    name: "healthy",
+    name: "the cluster is healthy",
     view: HEALTHY,
     tone: "well",
-    sentence: "All is well.",
+    sentence: "The cluster is healthy.",
     doing: "3 nodes and 8 partitions",
   },
   {
-    name: "no cluster yet",
+    name: "the node has no cluster yet",
     view: { ...HEALTHY, members: [], partitions: [] },
     tone: "busy",
-    sentence: "This node belongs to no cluster yet.",
-    doing: "waits",
+    sentence: "This node does not belong to a cluster yet.",
+    doing: "is waiting",
   },
   {
-    name: "a member far away",
+    name: "a member is far away",
     view: withMember(HEALTHY, "n2", { distanceMs: 120 }),
     tone: "well",
-    sentence: "All is well.",
+    sentence: "The cluster is healthy.",
     doing: "3 nodes and 8 partitions",
-    more: ["n2 is far from this node: 120\u00a0ms there and back."],
+    more: ["n2 is far from this node: 120\u00a0ms round trip."],
   },
   {
-    name: "a leader has just been killed, and nobody is elected yet",
+    name: "a leader has crashed and has no successor yet",
     view: withMember(HEALTHY, "n2", { reachable: false }),
     tone: "broken",
-    sentence: "n2 stopped answering and led partitions 1, 4 and 7.",
+    sentence: "n2 stopped responding while leading partitions 1, 4 and 7.",
     doing: "electing new leaders",
-    more: ["n2 does not answer."],
+    more: ["n2 is unreachable."],
   },
   {
-    name: "an election is under way",
+    name: "an election is in progress",
     view: withPartitions(
       HEALTHY,
       of(3),
@@ -68,14 +68,14 @@ const CASES: readonly {
     forMs: 900,
   },
   {
-    name: "a leadership is being handed over",
+    name: "leadership is being transferred",
     view: withPartitions(HEALTHY, of(3), () => ({ leader: undefined, leaderlessMs: 4 })),
     tone: "busy",
-    sentence: "Partition 3 changes its leader.",
-    doing: "some milliseconds",
+    sentence: "Partition 3 is changing its leader.",
+    doing: "a few milliseconds",
   },
   {
-    name: "a leader has just gone and a replica's node with it",
+    name: "a leader was just lost and a voter is unreachable",
     view: withPartitions(
       withMember(HEALTHY, "n2", { reachable: false }),
       ({ leader }) => leader === 1,
@@ -93,19 +93,19 @@ const CASES: readonly {
     doing: "electing a new leader",
   },
   {
-    name: "the majority is gone",
+    name: "quorum is lost",
     view: withPartitions(
       withMember(withMember(HEALTHY, "n2", DEAD), "n3", DEAD),
       of(5),
       () => ({ leader: undefined, leaderlessMs: 60_000 }),
     ),
     tone: "broken",
-    sentence: "Partition 5 has lost the majority of replicas and can’t be used.",
-    doing: "as soon as enough of n2 and n3 answer again",
+    sentence: "Partition 5 has lost quorum and is unavailable.",
+    doing: "once enough of n2 and n3 are reachable again",
     forMs: 60_000,
   },
   {
-    name: "a transaction is being ended by others",
+    name: "a transaction is being recovered",
     view: withPartitions(HEALTHY, of(3), () => ({
       locks: { forMs: 4000, count: 2, keys: ['"a"', '"b"'], partitions: [3, 5] },
     })),
@@ -118,24 +118,24 @@ const CASES: readonly {
     name: "a node is dead, and no other can take its replicas",
     view: SURVIVED,
     tone: "degraded",
-    sentence: "n2 does not answer.",
-    doing: "another failure would stop 8 partitions. There is no other node to put its replicas on",
+    sentence: "n2 is unreachable.",
+    doing: "another failure would stop 8 partitions. No other node can take its replicas",
     forMs: 12_000,
   },
   {
-    name: "a node is dead, and its replicas can be built anew",
+    name: "a node is dead, and its replicas can be rebuilt",
     view: withPartitions(
       withMember(viewOf(5, 8), "n2", DEAD),
       ({ leader }) => leader === 1,
       ({ replicas }) => ({ leader: replicas.find((one) => one.member !== 1)!.member }),
     ),
     tone: "degraded",
-    sentence: "n2 does not answer.",
-    doing: "Unless it returns within 4\u00a0min 48\u00a0s, its replicas are built anew",
+    sentence: "n2 is unreachable.",
+    doing: "Unless it returns within 4\u00a0min 48\u00a0s, its replicas will be rebuilt",
     forMs: 12_000,
   },
   {
-    name: "a disk is full where partitions are led",
+    name: "a leader's disk is full",
     view: withMember(
       {
         ...HEALTHY,
@@ -152,11 +152,11 @@ const CASES: readonly {
     ),
     tone: "broken",
     sentence: "The disk of n3 is full (12.0\u00a0MB left).",
-    doing: "are refused with “disk-full”, and nothing is lost; reads go on",
+    doing: "are rejected with “disk-full”. No data is lost and reads continue",
     forMs: 4000,
   },
   {
-    name: "a disk is full, and others lead",
+    name: "a follower's disk is full",
     view: withMember(HEALTHY, "n3", { diskLow: true, leads: 0 }),
     tone: "degraded",
     sentence: "The disk of n3 is full (70.0\u00a0GB left).",
@@ -167,21 +167,21 @@ const CASES: readonly {
     view: withMember(HEALTHY, "n3", { memoryFill: 0.937 }),
     tone: "degraded",
     sentence: "The memory of n3 is almost full (93\u00a0%).",
-    doing: "at 100\u00a0% writes that store values are refused",
+    doing: "at 100\u00a0% writes that store values are rejected",
   },
   {
-    name: "memory is full where partitions are held",
+    name: "memory is full on a node with replicas",
     view: withMember(HEALTHY, "n3", { memoryFill: 1.01, memoryFull: true }),
     tone: "broken",
     sentence: "The memory of n3 is full.",
-    doing: "are refused with “memory-full”, and nothing is lost; reads, deletes and expiry go on",
+    doing: "are rejected with “memory-full”. No data is lost; reads, deletes and expiry continue",
   },
   {
-    name: "memory is full, and holds no partition",
+    name: "memory is full on a node without replicas",
     view: withMember(HEALTHY, "n3", { memoryFill: 1.01, memoryFull: true, replicas: 0 }),
     tone: "degraded",
     sentence: "The memory of n3 is full.",
-    doing: "It holds no partition, and gets none",
+    doing: "It holds no partitions and will not be assigned any",
   },
   {
     name: "a replica is corrupt",
@@ -213,14 +213,14 @@ const CASES: readonly {
     forMs: 5000,
   },
   {
-    name: "a disk is slow, and others lead since",
+    name: "a disk is slow, and leadership has moved away",
     view: withMember(HEALTHY, "n2", { diskSlow: true, leads: 0 }),
     tone: "degraded",
     sentence: "The disk of n2 is slow.",
-    doing: "Other nodes lead its partitions until it has been quick for a minute.",
+    doing: "Other nodes lead its partitions until it has been fast for a minute.",
   },
   {
-    name: "a node that has just started sees nobody yet",
+    name: "a node has just started and knows no leaders",
     view: {
       ...withPartitions(withMember(SURVIVED, "n1", { uptimeMs: 900 }), () => true, () => ({
         leader: undefined,
@@ -229,7 +229,7 @@ const CASES: readonly {
     },
     tone: "busy",
     sentence: "This node has just started.",
-    doing: "looks for the other nodes",
+    doing: "connecting to the other nodes",
   },
   {
     name: "a node is loading, and knows its map",
@@ -259,7 +259,7 @@ const CASES: readonly {
       }],
     },
     tone: "well",
-    sentence: "All is well.",
+    sentence: "The cluster is healthy.",
     doing: "",
   },
   {
@@ -269,19 +269,19 @@ const CASES: readonly {
       plan: { waiting: 3, blocked: [{ partition: 2, reason: "no node has room" }] },
     },
     tone: "busy",
-    sentence: "n3 is being drained: 5 replicas still to go.",
-    doing: "Not possible yet: no node has room.",
+    sentence: "n3 is being drained: 5 replicas remaining.",
+    doing: "Blocked: no node has room.",
   },
   {
     name: "a node is drained",
     view: withMember(HEALTHY, "n3", { state: "drained", replicas: 0 }),
     tone: "well",
-    sentence: "All is well.",
+    sentence: "The cluster is healthy.",
     doing: "3 nodes",
-    more: ["n3 is drained: it holds no replica."],
+    more: ["n3 is drained: it holds no replicas."],
   },
   {
-    name: "a partition has begun to move",
+    name: "a partition has started to move",
     view: {
       ...HEALTHY,
       moves: [{
@@ -297,7 +297,7 @@ const CASES: readonly {
     },
     tone: "busy",
     sentence: "Partition 3 is moving from n1 to n4.",
-    doing: "Its leader prepares a snapshot to send. All requests are served meanwhile.",
+    doing: "Its leader is preparing a snapshot. All requests are still served.",
   },
   {
     name: "a partition is moving",
@@ -317,10 +317,10 @@ const CASES: readonly {
     },
     tone: "busy",
     sentence: "Partition 3 is moving from n1 to n4.",
-    doing: "3.0\u00a0MB of 12.0\u00a0MB are there. 2 more steps wait.",
+    doing: "3.0\u00a0MB of 12.0\u00a0MB sent. 2 more steps wait.",
   },
   {
-    name: "a replica catches up",
+    name: "a replica is catching up",
     view: withPartitions(HEALTHY, of(6), ({ replicas }) => ({
       replicas: replicas.map((cell) => cell.role === "voter" ? { ...cell, behind: 50_000 } : cell),
     })),
@@ -332,7 +332,7 @@ const CASES: readonly {
     name: "a clock is wrong",
     view: withMember(HEALTHY, "n2", { clockErrorMs: -86_400_000 }),
     tone: "well",
-    sentence: "All is well.",
+    sentence: "The cluster is healthy.",
     doing: "",
     more: ["The clock of n2 is 1\u00a0day behind."],
   },
@@ -340,22 +340,22 @@ const CASES: readonly {
     name: "versions differ",
     view: withMember(HEALTHY, "n2", { version: "0.2.0" }),
     tone: "well",
-    sentence: "All is well.",
+    sentence: "The cluster is healthy.",
     doing: "",
     more: ["The nodes run different versions: 0.1.0 and 0.2.0."],
   },
   {
-    name: "one node",
+    name: "there is only one node",
     view: viewOf(1, 4),
     tone: "well",
-    sentence: "All is well.",
+    sentence: "The cluster is healthy.",
     doing: "1 node and 4 partitions",
-    more: ["There is one node only."],
+    more: ["The cluster has only one node."],
   },
 ];
 
 for (const { name, view, tone, sentence, doing, forMs, more } of CASES) {
-  Deno.test(`healthOf() finds the words when ${name}`, () => {
+  Deno.test(`healthOf() describes the state when ${name}`, () => {
     const health = healthOf(view);
     assertEquals([health.sentence, health.tone], [sentence, tone]);
     assertStringIncludes(health.doing, doing);
@@ -366,7 +366,7 @@ for (const { name, view, tone, sentence, doing, forMs, more } of CASES) {
   });
 }
 
-Deno.test("healthOf() says how keys that a lost partition keeps locked are freed", () => {
+Deno.test("healthOf() explains how to unlock keys that wait for a lost partition", () => {
   const lost = withPartitions(HEALTHY, of(5), (row) => ({
     leader: undefined,
     replicas: row.replicas.map((one) => ({ ...one, trouble: "corrupt: rot" })),
@@ -375,10 +375,10 @@ Deno.test("healthOf() says how keys that a lost partition keeps locked are freed
   const { more } = healthOf(withPartitions(lost, of(3), () => ({ locks })));
   const finding = more.find(({ what }) => what.startsWith("9 keys of partition 3"))!;
   assertStringIncludes(finding.doing, 'Requests for "a" and others wait');
-  assertStringIncludes(finding.doing, "kv transactions abort 5 frees them");
+  assertStringIncludes(finding.doing, "kv transactions abort 5 unlocks them");
 });
 
-Deno.test("healthOf() says the worst first, and everything else behind it", () => {
+Deno.test("healthOf() orders findings by severity", () => {
   let view = withMember(HEALTHY, "n3", { diskLow: true });
   view = withMember(view, "n2", { ...DEAD, clockErrorMs: 5000 });
   view = { ...view, members: view.members.map((one) => ({ ...one, leads: 0 })) };

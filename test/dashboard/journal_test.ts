@@ -12,7 +12,7 @@ function journalAt() {
   return { clock, journal: new Journal(clock) };
 }
 
-Deno.test("Journal keeps elections that come together as one entry", () => {
+Deno.test("Journal coalesces elections that are close in time", () => {
   const { clock, journal } = journalAt();
   for (let partition = 1; partition <= 20; partition++) {
     journal.note("elected", "a", { partition, term: 2 });
@@ -24,10 +24,10 @@ Deno.test("Journal keeps elections that come together as one entry", () => {
   assertEquals([other.nodeId, other.count, other.partitions], ["b", 1, [3]]);
   clock.pass(3000);
   journal.note("elected", "a", { partition: 9, term: 7 });
-  assertEquals(journal.since(0).length, 3, "after a pause it is another entry");
+  assertEquals(journal.since(0).length, 3, "an election after a pause gets a new entry");
 });
 
-Deno.test("Journal keeps the worst of a row of slow syncs, and ends the row in time", () => {
+Deno.test("Journal coalesces slow fsyncs for a limited time and keeps the longest duration", () => {
   const { clock, journal } = journalAt();
   for (let i = 0; i < 30; i++) {
     journal.note("disk-slow", "a", { durationMs: i === 4 ? 2500 : 600 });
@@ -39,7 +39,7 @@ Deno.test("Journal keeps the worst of a row of slow syncs, and ends the row in t
   assert(rows.length >= 3);
 });
 
-Deno.test("Journal.since() gives what is new or has grown, and ownSince() what others can't see", () => {
+Deno.test("Journal.since() returns new and updated events, and ownSince() only node-local ones", () => {
   const { journal } = journalAt();
   journal.note("started", "a");
   journal.note("elected", "a", { partition: 1, term: 2 });
@@ -51,7 +51,7 @@ Deno.test("Journal.since() gives what is new or has grown, and ownSince() what o
   assertEquals(journal.ownSince(seen).map(({ partitions }) => partitions), [[1, 2]]);
 });
 
-Deno.test("Journal forgets the oldest beyond its bound", () => {
+Deno.test("Journal evicts the oldest events at its limit", () => {
   const { journal } = journalAt();
   for (let i = 0; i < HAPPENINGS_KEPT_MAX + 50; i++) journal.note("joined", `n${i}`);
   const kept = journal.since(0);
@@ -75,7 +75,7 @@ function mapOf(): ClusterMap {
   });
 }
 
-Deno.test("noteMapChange() tells of members and moves, and not of the first map", () => {
+Deno.test("noteMapChange() records membership changes and moves, but not the initial map", () => {
   const { journal } = journalAt();
   const first = mapOf();
   noteMapChange(journal, { ...first, members: [] }, first);
@@ -114,7 +114,7 @@ Deno.test("noteMapChange() tells of members and moves, and not of the first map"
   ]);
 });
 
-Deno.test("happeningWords() has words for every kind, also for one of a later version", () => {
+Deno.test("happeningWords() describes known events and falls back to the name of an unknown kind", () => {
   const base = { atMs: 0, member: "n1", count: 1, partitions: [3], to: ["n4"], from: ["n2"] };
   const text = (kind: string, more = {}) => happeningWords({ ...base, kind, ...more }).text;
   assertEquals(text("elected", { term: 7 }), "n1 was elected leader of partition 3, term 7");
@@ -122,7 +122,7 @@ Deno.test("happeningWords() has words for every kind, also for one of a later ve
     text("elected", { count: 40, partitions: [1, 2], term: 7 }),
     "n1 was elected leader of 40 partitions",
   );
-  assertEquals(text("move-began"), "Partition 3 moves from n2 to n4");
+  assertEquals(text("move-began"), "Partition 3 started moving from n2 to n4");
   assertEquals(text("move-done", { from: [] }), "Partition 3 moved to n4");
   assertEquals(
     text("disk-slow", { durationMs: 1500, count: 3 }),

@@ -52,7 +52,7 @@ function rig() {
   return { clock, overview, asked, state, pass };
 }
 
-Deno.test("Overview asks nobody while nobody looks, and each reachable member once a second while one does", async () => {
+Deno.test("Overview polls each reachable member once per second, and only while it has subscribers", async () => {
   const { overview, asked, pass } = rig();
   await pass(5000);
   assertEquals(asked.length, 0);
@@ -67,7 +67,7 @@ Deno.test("Overview asks nobody while nobody looks, and each reachable member on
   assertEquals([...overview.reports().keys()], ["a"]);
 });
 
-Deno.test("Overview tells of changes at once and asks again, but not in a storm", async () => {
+Deno.test("Overview notifies subscribers of each change and coalesces the resulting polls", async () => {
   const { overview, asked, pass } = rig();
   let told = 0;
   const stops = [overview.follow(() => told++), overview.follow(() => told++)];
@@ -76,13 +76,13 @@ Deno.test("Overview tells of changes at once and asks again, but not in a storm"
   for (let i = 0; i < 10; i++) overview.changed();
   assertEquals(told, 20);
   await pass(300);
-  assertEquals(asked.length - before, 2, "two members, once");
+  assertEquals(asked.length - before, 2, "one poll for each of the two members");
   for (const stop of stops) stop();
   overview.changed();
   assertEquals(told, 20);
 });
 
-Deno.test("Overview goes on where it was in a node's journal, and begins anew with its next life", async () => {
+Deno.test("Overview reads a peer's events incrementally and starts over after the peer restarts", async () => {
   const { overview, asked, state, pass } = rig();
   state.members = ["a", "b"];
   const happening = {
@@ -109,7 +109,7 @@ Deno.test("Overview goes on where it was in a node's journal, and begins anew wi
   assertEquals(overview.happenings(), [reborn]);
 });
 
-Deno.test("Overview lets a report grow old, drops those of former members, and takes no other answers", async () => {
+Deno.test("Overview ages reports, drops those of removed members and ignores error responses", async () => {
   const { overview, state, pass } = rig();
   overview.follow(() => {});
   await pass(1200);

@@ -16,12 +16,12 @@ import { quantileMs, WorkHistory } from "../../src/dashboard/page/work_history.t
 import { bytes, duration, latency, list, short } from "../../src/dashboard/words.ts";
 import { member, workOf } from "./views.ts";
 
-Deno.test("src/dashboard/script.ts is what deno task build:dashboard makes of the page", async () => {
+Deno.test("src/dashboard/script.ts matches the output of deno task build:dashboard", async () => {
   const served = Deno.readTextFileSync(new URL(`../../${SCRIPT_PATH}`, import.meta.url));
   assert(served === await dashboardScript(), "run deno task build:dashboard");
 });
 
-Deno.test("WorkHistory gives rates over the last two seconds, across nodes and restarts", () => {
+Deno.test("WorkHistory computes rates over two seconds, across nodes and restarts", () => {
   const history = new WorkHistory();
   const push = (atMs: number, a: number, b: number | undefined) =>
     history.push({
@@ -32,20 +32,20 @@ Deno.test("WorkHistory gives rates over the last two seconds, across nodes and r
       ],
     });
   const rate = () => history.samples.at(-1)!.lines.put.perSecond;
-  assertEquals(push(0, 1000, undefined), false, "one look gives no rate");
+  assertEquals(push(0, 1000, undefined), false, "a single view yields no rate");
   assertEquals(push(200, 1000, undefined), false, "too soon");
   push(1000, 1100, 500);
-  assertEquals(rate(), 100, "of one that has just begun to report nothing is known");
+  assertEquals(rate(), 100, "a member without a baseline is ignored");
   push(2000, 1300, 600);
   assertEquals(rate(), 150);
   push(3000, 1300, 40);
   assertEquals(rate(), (200 + 40) / 2, "a restarted node counts from zero");
   push(1500, 5000, 40);
   push(2500, 5010, 40);
-  assertEquals(rate(), 10, "a wall clock that jumped back begins anew");
+  assertEquals(rate(), 10, "a backward clock jump restarts the window");
 });
 
-Deno.test("quantileMs() is linear within its bucket", () => {
+Deno.test("quantileMs() interpolates linearly within a bucket", () => {
   const counts = new Array<number>(17).fill(0);
   assertEquals(quantileMs(counts, 0.5), undefined);
   counts[3] = 100; // 0.5 to 1 ms
@@ -54,7 +54,7 @@ Deno.test("quantileMs() is linear within its bucket", () => {
   assertEquals(quantileMs(counts, 0.99), 10_000);
 });
 
-Deno.test("prettyJson() moves white space only", () => {
+Deno.test("prettyJson() changes only whitespace", () => {
   assertEquals(
     prettyJson('{"a":[1,{}],"a":12345678901234567890,"b":[]}'),
     '{\n  "a": [\n    1,\n    {}\n  ],\n  "a": 12345678901234567890,\n  "b": []\n}',
@@ -66,13 +66,13 @@ Deno.test("prettyJson() moves white space only", () => {
   }));
 });
 
-Deno.test("prettyJson() does not grow with the square of the depth", () => {
+Deno.test("prettyJson() output is linear in the nesting depth", () => {
   const depth = 10_000;
   const pretty = prettyJson("[".repeat(depth) + "]".repeat(depth));
   assert(pretty.length < 250 * depth, `${pretty.length} characters`);
 });
 
-Deno.test("keyTarget() can name every key, and keys are ordered by their bytes", () => {
+Deno.test("keyTarget() can address any key, and keys sort by their bytes", () => {
   assertEquals(keyTarget({ key: "a/b" }), "/key?key64=YS9i");
   assertEquals(keyTarget({ key64: "_w" }, { raw: "" }), "/key?key64=_w&raw");
   assertEquals(keyTarget({ key: "." }, { ttl: "5" }), "/key?key64=Lg&ttl=5");
@@ -80,12 +80,12 @@ Deno.test("keyTarget() can name every key, and keys are ordered by their bytes",
   assert(latin1OfMembers({ key: "ü" }) < latin1OfMembers({ key64: "_w" }));
 });
 
-Deno.test("revisionOfTag() reads tags of each form, with and without their cluster", () => {
+Deno.test("revisionOfTag() parses ETags with and without suffixes", () => {
   const tags = ['"7"', '"7.zstd.0a1b2c3d"', '"70.json.0a1b2c3d"', "7", null];
   assertEquals(tags.map(revisionOfTag), [7, 7, 70, undefined, undefined]);
 });
 
-Deno.test("formOf() and hexDump() show values as what they are", () => {
+Deno.test("formOf() detects the value format, and hexDump() formats bytes", () => {
   assertEquals(formOf("application/json", "{}"), "json");
   assertEquals(formOf("application/ld+json; x=1", "{}"), "json");
   assertEquals(formOf("application/json", undefined), "bytes");
@@ -98,7 +98,7 @@ Deno.test("formOf() and hexDump() show values as what they are", () => {
   );
 });
 
-Deno.test("figures come in few words", () => {
+Deno.test("numbers, sizes, durations and lists are formatted compactly", () => {
   assertEquals([0, 999, 12_345, 4_500_000].map(short), ["0", "999", "12.3k", "4.5M"]);
   assertEquals([512, 1500, 999_600, 72e9].map(bytes), [
     "512\u00a0B",

@@ -225,16 +225,16 @@ function Figures({ live, view }: { live: Live; view: DashboardView }) {
     [
       "Partitions",
       `${led.length}`,
-      (led.length === data.length ? "all led" : `of ${data.length} led`) +
-      (view.copies === undefined ? "" : `, ${view.copies} copies each`),
+      (led.length === data.length ? "with leaders" : `of ${data.length} with leaders`) +
+      (view.copies === undefined ? "" : `, ${view.copies} replicas`),
     ],
     [
       "Keys",
       told.length === 0 ? "–" : short(keys),
-      told.length < data.length ? "of what reports" : "in all",
+      told.length < data.length ? "partial count" : "total",
     ],
-    ["Writes", writes === undefined ? "–" : short(writes), "a second"],
-    ["Reads", reads === undefined ? "–" : short(reads), "a second"],
+    ["Writes", writes === undefined ? "–" : short(writes), "per second"],
+    ["Reads", reads === undefined ? "–" : short(reads), "per second"],
   ];
   return (
     <dl class="headline">
@@ -264,10 +264,10 @@ function TokenForm({ live }: { live: Live }) {
           live.restart();
         }}
       >
-        <h2>This cluster asks for a token</h2>
+        <h2>This cluster requires a token</h2>
         <p class="dim">
-          One with the role read shows everything; write is needed to change keys, admin to move
-          things. It is kept in this tab only, and forgotten when the tab is closed.
+          Viewing needs the read role, editing keys needs write, and cluster operations need admin.
+          The token is stored only in this tab, until it is closed.
         </p>
         {had ? <p class="failure" role="alert">{live.reason}</p> : null}
         <label>
@@ -291,11 +291,11 @@ function TokenForm({ live }: { live: Live }) {
 
 function Help({ onClose }: { onClose: () => void }) {
   const keys: readonly (readonly [string, string])[] = [
-    ["1", "the cluster"],
-    ["2", "the keys"],
+    ["1", "show the cluster"],
+    ["2", "show keys"],
     ["/", "search keys by prefix"],
-    ["← → ↑ ↓", "walk the partition map or the list of keys"],
-    ["Enter", "open what is under the cursor"],
+    ["← → ↑ ↓", "navigate the partition map or the key list"],
+    ["Enter", "open the selected item"],
     ["Esc", "close"],
   ];
   return (

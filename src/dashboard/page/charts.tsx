@@ -12,12 +12,12 @@ import { colour, onColours, Section } from "./ui.tsx";
 import type { Line, Sample } from "./work_history.ts";
 
 const ROWS: readonly { readonly line: Line; readonly name: string; readonly unit: string }[] = [
-  { line: "put", name: "Puts", unit: "from request to answer" },
-  { line: "get", name: "Gets", unit: "from request to answer" },
-  { line: "scan", name: "Scans", unit: "from request to answer" },
-  { line: "other", name: "Transactions, batches, deletes", unit: "from request to answer" },
-  { line: "sync", name: "Disk syncs", unit: "a batch’s way to the disk" },
-  { line: "apply", name: "Applies", unit: "a committed batch into the state" },
+  { line: "put", name: "Puts", unit: "request to response" },
+  { line: "get", name: "Gets", unit: "request to response" },
+  { line: "scan", name: "Scans", unit: "request to response" },
+  { line: "other", name: "Transactions, batches, deletes", unit: "request to response" },
+  { line: "sync", name: "Disk syncs", unit: "writing a batch to disk" },
+  { line: "apply", name: "Applies", unit: "applying committed entries" },
 ];
 const HEIGHT = 58;
 const MINUTES = [2, 10] as const;
@@ -150,7 +150,7 @@ export function Charts({ live }: { live: Live }) {
     <Section
       id="work"
       title="Throughput and latency"
-      note="Of all nodes together, since this page was opened"
+      note="All nodes combined, since this page was opened"
       side={
         <span class="legend">
           <span>
@@ -159,7 +159,7 @@ export function Charts({ live }: { live: Live }) {
           <span>
             <i class="line warm" />p99
           </span>
-          <span class="segments" role="group" aria-label="Time shown">
+          <span class="segments" role="group" aria-label="Time range">
             {MINUTES.map((count) => (
               <button
                 type="button"
@@ -185,14 +185,14 @@ export function Charts({ live }: { live: Live }) {
               </div>
               <div class="figure">
                 <b>{now === undefined ? "–" : short(now.perSecond)}</b>
-                <small>a second</small>
+                <small>per second</small>
               </div>
               <Chart
                 live={live}
                 line={line}
                 kind="rate"
                 minutes={minutes}
-                label={`${name} a second`}
+                label={`${name} per second`}
                 onPoint={setPoint}
               />
               <div class="figure">

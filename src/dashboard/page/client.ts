@@ -44,7 +44,7 @@ export async function call(path: string, init: RequestInit = {}): Promise<Respon
     response = await fetch(path, { ...init, headers, cache: "no-store" });
   } catch (error) {
     if (init.signal?.aborted) throw error;
-    throw new ApiError(0, { detail: "The node can’t be reached" });
+    throw new ApiError(0, { detail: "Cannot reach the node" });
   }
   if (response.ok) return response;
   let members: Record<string, unknown> = {};

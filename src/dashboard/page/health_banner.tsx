@@ -32,15 +32,15 @@ export function HealthBanner({ live, compact }: { live: Live; compact: boolean }
         </p>
         <p class="sentence">
           {connection === "connecting"
-            ? "Asking the node for the state of the cluster."
-            : "This node does not answer."}
+            ? "Loading the cluster’s state."
+            : "This node is unreachable."}
           {sinceMs === undefined
             ? null
             : <span class="for">last seen {duration(sinceMs)} ago</span>}
         </p>
         {connection === "connecting" ? null : (
           <p class="doing">
-            Trying again ({live.reason}). {view === undefined ? "" : "What is below is old. "}
+            Retrying ({live.reason}). {view === undefined ? "" : "The data below is stale. "}
             {view === undefined ? "" : <OtherNodes view={view} />}
           </p>
         )}
@@ -90,7 +90,7 @@ function OtherNodes({ view }: { view: DashboardView }) {
   if (others.length === 0) return null;
   return (
     <span>
-      Look from{" "}
+      View from{" "}
       {others.slice(0, 4).map(({ name, http }) => (
         <a key={name} href={`${location.protocol}//${http}/`}>{name}</a>
       ))}

@@ -205,20 +205,20 @@ export function KeyViewer({ name, lastChange, onCreated, onGone }: Props) {
       {gone && conflict === undefined
         ? (
           <p class="notice" role="alert">
-            This key is not there any more: it was deleted, or it expired.
+            This key no longer exists: it was deleted or has expired.
           </p>
         )
         : null}
       {shown === undefined ? null : (
         <dl class="facts">
           <Fact name="Revision" value={String(shown.record.revision)} />
-          <Fact name="First revision" value={String(shown.record.createRevision)} />
+          <Fact name="Create revision" value={String(shown.record.createRevision)} />
           <Fact
             name="Size"
-            value={shown.isPart ? "too long to be shown whole" : bytesText(shown.bytes.length)}
+            value={shown.isPart ? "too large to show in full" : bytesText(shown.bytes.length)}
           />
           <Fact name="Type" value={shown.record.contentType} />
-          <Fact name="Time to live" value={leftMs === undefined ? "for ever" : duration(leftMs)} />
+          <Fact name="TTL" value={leftMs === undefined ? "none" : duration(leftMs)} />
         </dl>
       )}
       {conflict === undefined ? null : (
@@ -249,7 +249,7 @@ export function KeyViewer({ name, lastChange, onCreated, onGone }: Props) {
                 conflict === undefined
               ? (
                 <span class="notice inline">
-                  Changed meanwhile, to revision {shown.record.revision}.
+                  Changed concurrently, now at revision {shown.record.revision}.
                 </span>
               )
               : null}
@@ -274,7 +274,7 @@ export function KeyViewer({ name, lastChange, onCreated, onGone }: Props) {
         : asking
         ? (
           <div class="actions">
-            <span>Delete it at revision {shown.record.revision}? It can’t be brought back.</span>
+            <span>Delete it at revision {shown.record.revision}? This cannot be undone.</span>
             <button type="button" onClick={() => setAsking(false)}>Keep it</button>
             <button type="button" class="danger" disabled={busy} onClick={remove}>Delete</button>
           </div>
@@ -305,21 +305,21 @@ function Conflict(
 ) {
   const { mine, theirs, isEdit } = props;
   const what = mine === 0
-    ? `The key is there already, at revision ${theirs}.`
+    ? `The key already exists at revision ${theirs}.`
     : theirs === 0
     ? `Another client deleted the key; it was at revision ${mine}.`
-    : `Another client changed the key meanwhile: from revision ${mine} to ${theirs}.`;
+    : `Another client changed the key from revision ${mine} to ${theirs}.`;
   return (
     <div class="conflict" role="alert">
       <p>
         <b>{what}</b> Nothing was written.
       </p>
       <div class="actions">
-        <button type="button" onClick={props.onTheirs}>Show what is there</button>
+        <button type="button" onClick={props.onTheirs}>Show current value</button>
         {isEdit
           ? (
             <button type="button" disabled={props.busy} onClick={props.onMine}>
-              {theirs === 0 ? "Create it with mine" : `Write mine on top of ${theirs}`}
+              {theirs === 0 ? "Recreate with my value" : `Overwrite revision ${theirs}`}
             </button>
           )
           : null}
@@ -380,10 +380,10 @@ function Editor(
             : <span>{draft.contentType}</span>}
         </label>
         <label>
-          Time to live, seconds
+          TTL in seconds
           <input
             inputmode="decimal"
-            placeholder="for ever"
+            placeholder="none"
             value={draft.ttl}
             onInput={(event: Event) =>
               set({ ttl: (event.target as HTMLInputElement).value.trim() })}

@@ -71,7 +71,7 @@ export function Keys() {
     <Section
       id="keys"
       title="Keys"
-      note="Whatever begins with the prefix, in byte order; the list follows what happens to it"
+      note="Keys with the prefix, in byte order, updated live"
       side={
         <button
           type="button"
@@ -101,7 +101,7 @@ export function Keys() {
               type="button"
               class="quiet"
               aria-pressed={String(isLastFirst)}
-              title="From the last key to the first: newest first, where keys begin with a time or a number"
+              title="Reverse the order; shows the newest first if keys start with a time or a number"
               onClick={() => {
                 go({ isLastFirst: !isLastFirst });
                 keys.open(prefix, !isLastFirst);
@@ -109,7 +109,7 @@ export function Keys() {
             >
               {isLastFirst ? "Z→A" : "A→Z"}
             </button>
-            <span class={`watch${keys.watching ? " on" : ""}`} title="Changes are followed">
+            <span class={`watch${keys.watching ? " on" : ""}`} title="Live update status">
               <i />
               {keys.watching ? "live" : keys.loading ? "loading" : "not live"}
             </span>
@@ -141,7 +141,7 @@ export function Keys() {
             {keys.keys.length === 0 && keys.error === "" && !keys.loading
               ? (
                 <li class="empty">
-                  {prefix === "" ? "There are no keys." : "No key begins like that."}
+                  {prefix === "" ? "There are no keys." : "No keys have this prefix."}
                 </li>
               )
               : null}

@@ -75,12 +75,12 @@ export class Live {
         if (event === "view") this.#take(JSON.parse(data));
         else break;
       }
-      this.#lost("the node ended the stream");
+      this.#lost("the node closed the stream");
     } catch (error) {
       if (signal.aborted) return;
       const refused = error instanceof ApiError && (error.status === 401 || error.status === 403);
       if (refused) this.#become("refused", errorText(error));
-      else this.#lost(stream.signal.aborted ? "the node says nothing" : errorText(error));
+      else this.#lost(stream.signal.aborted ? "the stream timed out" : errorText(error));
     } finally {
       clearTimeout(silence);
       signal.removeEventListener("abort", stop);

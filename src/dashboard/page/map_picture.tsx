@@ -190,8 +190,8 @@ export function MapPicture(
       {bad.length === 0 ? null : (
         <p class="trouble">
           {bad.length > TROUBLE_SHOWN
-            ? `${bad.length} partitions need a look, the first: `
-            : "These need a look: "}
+            ? `${bad.length} partitions need attention, including: `
+            : "Need attention: "}
           {bad.slice(0, TROUBLE_SHOWN).map(({ partition }) => (
             <button
               type="button"
@@ -208,10 +208,10 @@ export function MapPicture(
           ref={ref}
           tabindex={0}
           role="img"
-          aria-label={`Map of ${partitions.length} partitions over ${members.length} nodes. Arrow keys walk, Enter opens. ${
+          aria-label={`Map of ${partitions.length} partitions on ${members.length} nodes. Use the arrow keys to navigate and Enter to open. ${
             bad.length === 0
               ? ""
-              : `Need a look: ${partitionsText(bad.map(({ partition }) => partition))}.`
+              : `Need attention: ${partitionsText(bad.map(({ partition }) => partition))}.`
           }`}
           onMouseMove={(event: MouseEvent) => setAt(find(event))}
           onMouseLeave={() => focused ? undefined : setAt(-1)}

@@ -26,7 +26,7 @@ function stateOf(member: MemberRow): State {
     const since = status === "alive" || statusForMs === undefined
       ? ""
       : ` for ${duration(statusForMs)}`;
-    return { tone: "bad", words: `silent${since}` };
+    return { tone: "bad", words: `unreachable${since}` };
   }
   if (diskLow) return { tone: "bad", words: "disk full" };
   if (memoryFull) return { tone: "bad", words: "memory full" };
@@ -39,7 +39,7 @@ function stateOf(member: MemberRow): State {
 function clockText({ clockErrorMs }: MemberRow): string {
   if (clockErrorMs === undefined) return "–";
   const off = Math.abs(clockErrorMs);
-  if (off < CLOCK_ERROR_SHOWN_MS) return "right";
+  if (off < CLOCK_ERROR_SHOWN_MS) return "in sync";
   return `${clockErrorMs > 0 ? "+" : "−"}${duration(off)}`;
 }
 
@@ -107,7 +107,7 @@ export function Members({ view }: { view: DashboardView }) {
       id="members"
       title="Members"
       note={`${counted(view.members.length, "node")}${
-        silent === 0 ? "" : `, ${silent} silent`
+        silent === 0 ? "" : `, ${silent} unreachable`
       }; map epoch ${view.epoch}`}
       side={<button type="button" onClick={() => setAdding(true)}>Add a node…</button>}
     >
@@ -129,7 +129,7 @@ export function Members({ view }: { view: DashboardView }) {
                     <button type="button" class="link" onClick={() => setOpen(member.nodeId)}>
                       {member.name}
                     </button>
-                    {member.isSelf ? <span class="tag">this page</span> : null}
+                    {member.isSelf ? <span class="tag">this node</span> : null}
                     <small>{place(member)}</small>
                   </th>
                   <td data-name="State">
@@ -151,8 +151,8 @@ export function Members({ view }: { view: DashboardView }) {
         {!many ? null : (
           <p class="under">
             {all
-              ? "Those that need a look first, then by load."
-              : `${ordered.length - SHOWN_OF_MANY} more, with less to do.`}{" "}
+              ? "Members that need attention first, then by load."
+              : `${ordered.length - SHOWN_OF_MANY} more not shown.`}{" "}
             <button type="button" onClick={() => setAll(!all)}>
               {all ? "Fewer" : `All ${ordered.length}`}
             </button>
@@ -183,23 +183,23 @@ function MemberCard(props: { view: DashboardView; member: MemberRow; onClose: ()
           <div>
             <dl class="facts">
               <Fact name="State" value={stateOf(member).words} />
-              <Fact name="Clients reach it at" value={member.http} />
+              <Fact name="Client address" value={member.http} />
               <Fact name="Zone" value={member.zone ?? "none"} />
               <Fact name="Host" value={member.host ?? "none"} />
               <Fact name="Weight" value={String(member.weight)} />
               <Fact name="Version" value={member.version ?? "–"} />
               <Fact name="Requests in flight" value={orDash(member.requestsInFlight, String)} />
-              <Fact name="Node id" value={member.nodeId} />
+              <Fact name="Node ID" value={member.nodeId} />
             </dl>
             {member.isSelf ? null : (
               <p class="dim">
                 <a href={`${location.protocol}//${member.http}/`}>
-                  See the cluster from {member.name}
+                  View the cluster from {member.name}
                 </a>
               </p>
             )}
             <VerbList
-              title="What to do with it"
+              title="Actions"
               verbs={memberVerbs(view, member)}
               onPick={setVerb}
             />
@@ -225,7 +225,7 @@ function AddCard({ onClose }: { onClose: () => void }) {
             }}
           >
             <label>
-              Where it listens for its peers (its <code>--peer</code>)
+              Peer address (its <code>--peer</code>)
               <input
                 value={peer}
                 placeholder="host:port"

@@ -12,11 +12,13 @@ import { Section } from "./ui.tsx";
 const SHOWN_MAX = 12;
 
 function phaseWords({ phase, cancelled, sizeBytes, behind, empty }: MoveRow): string {
-  if (cancelled) return "being given up";
-  if (phase === "promoted") return "votes already; the old replica is on its way out";
+  if (cancelled) return "cancelling";
+  if (phase === "promoted") return "promoted to voter; removing the old replica";
   if (sizeBytes !== undefined) return "receiving a snapshot";
-  if (empty) return "nothing there yet: the leader prepares a snapshot";
-  return behind !== undefined && behind > 0 ? "reading the log" : "caught up, about to vote";
+  if (empty) return "waiting for the leader to prepare a snapshot";
+  return behind !== undefined && behind > 0
+    ? "catching up on the log"
+    : "caught up, awaiting promotion";
 }
 
 function progressOf({ sentBytes, sizeBytes, phase }: MoveRow): number | undefined {
@@ -29,7 +31,7 @@ function amount({ sentBytes, sizeBytes, behind, empty }: MoveRow): string {
   if (sentBytes !== undefined && sizeBytes !== undefined) {
     return `${bytes(sentBytes)} of ${bytes(sizeBytes)}`;
   }
-  return behind !== undefined && behind > 0 ? `${number(behind)} entries to go` : "";
+  return behind !== undefined && behind > 0 ? `${number(behind)} entries remaining` : "";
 }
 
 export function Moves({ live, view }: { live: Live; view: DashboardView }) {
@@ -41,9 +43,9 @@ export function Moves({ live, view }: { live: Live; view: DashboardView }) {
     <Section
       id="moves"
       title="Moves"
-      note={`${counted(moves.length, "partition")} on the way${
-        waiting === 0 ? "" : `, ${counted(waiting, "step")} after them`
-      }; all requests are served meanwhile`}
+      note={`${counted(moves.length, "partition")} moving${
+        waiting === 0 ? "" : `, ${counted(waiting, "step")} queued`
+      }; all requests are still served`}
     >
       <div class="card moves">
         {moves.slice(0, SHOWN_MAX).map((move) => {
@@ -75,7 +77,7 @@ export function Moves({ live, view }: { live: Live; view: DashboardView }) {
         })}
         {moves.length > SHOWN_MAX ? <p class="under">and {moves.length - SHOWN_MAX} more</p> : null}
         {blocked.map(({ partition, reason }) => (
-          <p key={`b${partition}`} class="under bad">Partition {partition} waits: {reason}</p>
+          <p key={`b${partition}`} class="under bad">Partition {partition} is blocked: {reason}</p>
         ))}
       </div>
     </Section>

@@ -44,16 +44,12 @@ export function cellKind(member: MemberRow, cell: ReplicaCell): CellKind {
 
 export function cellWords(member: MemberRow, row: PartitionRow, cell: ReplicaCell): string {
   const parts = [
-    cell.role === "leader"
-      ? "leader"
-      : cell.role === "learner"
-      ? "follower without a vote"
-      : "follower",
+    cell.role === "leader" ? "leader" : cell.role === "learner" ? "learner" : "follower",
   ];
   if (cell.change === "adding") parts.push("being added");
   if (cell.change === "removing") parts.push("being removed");
   if (cell.trouble !== undefined) parts.push(cell.trouble);
-  if (isSilent(member)) parts.push("the node does not answer");
+  if (isSilent(member)) parts.push("node unreachable");
   else {
     if (cell.behind !== undefined && cell.role !== "leader") {
       parts.push(cell.behind === 0 ? "up to date" : `${number(cell.behind)} entries behind`);
@@ -76,13 +72,13 @@ function Legend({ view }: { view: DashboardView }) {
     replicas.some(({ role, change }) => role === "learner" && change === undefined)
   );
   const all: readonly [CellKind, string][] = [
-    ["leader", "leads"],
-    ["voter", "follows"],
-    ["learner", "follows, has no vote"],
-    ["behind", "lags"],
+    ["leader", "leader"],
+    ["voter", "follower"],
+    ["learner", "learner"],
+    ["behind", "lagging"],
     ["adding", "being added"],
     ["removing", "being removed"],
-    ["silent", "node silent"],
+    ["silent", "node unreachable"],
     ["broken", "damaged"],
   ];
   const entries = all.filter(([kind]) => kind !== "learner" || hasLearners);
@@ -109,7 +105,7 @@ export function PartitionMap({ live, view }: { live: Live; view: DashboardView }
       title="Partitions"
       note={`${
         counted(partitions.filter(({ partition }) => partition !== 0).length, "partition")
-      }, each a Raft group of its own; who holds what`}
+      }, each a separate Raft group`}
       side={<Legend view={view} />}
     >
       <div class="card">
@@ -134,7 +130,7 @@ function cellText(kind: CellKind, { behind, unapplied }: ReplicaCell): string {
   if (kind === "leader") return "leader";
   if (kind === "adding") return behind !== undefined && behind > 0 ? `−${short(behind)}` : "new";
   if (kind === "removing") return "leaving";
-  if (kind === "learner") return "no vote";
+  if (kind === "learner") return "learner";
   if (kind === "broken") return "damaged";
   if (kind === "behind") return `−${short(Math.max(behind ?? 0, unapplied ?? 0))}`;
   return "";
@@ -280,13 +276,13 @@ function PartitionCard(
         : (
           <div>
             <dl class="facts">
-              <Fact name="Leader" value={leaderName ?? "none known"} />
+              <Fact name="Leader" value={leaderName ?? "unknown"} />
               <Fact name="Term" value={row.term === undefined ? "–" : String(row.term)} />
               <Fact
                 name="Committed"
                 value={row.commitIndex === undefined ? "–" : number(row.commitIndex)}
               />
-              <Fact name="Entries a second" value={load === undefined ? "–" : short(load)} />
+              <Fact name="Entries per second" value={load === undefined ? "–" : short(load)} />
               {isData
                 ? <Fact name="Keys" value={row.keys === undefined ? "–" : number(row.keys)} />
                 : null}
@@ -324,13 +320,13 @@ function PartitionCard(
             {!isData ? null : (
               <div>
                 <VerbList
-                  title="Hand leadership to"
+                  title="Transfer leadership to"
                   verbs={candidates.map(({ name }) => transferVerb(partition, leaderName, name))}
                   onPick={setVerb}
                 />
                 {targets.length === 0 ? null : (
                   <div class="verbs">
-                    <span class="dim">Move the replica on</span>
+                    <span class="dim">Move the replica from</span>
                     {voters.map(({ member }) => view.members[member].name).map((name) => (
                       <button
                         type="button"

@@ -95,8 +95,8 @@ export function SlotStrips({ live, view }: { live: Live; view: DashboardView }) 
       id="load"
       title="Leaders and load"
       note={tall
-        ? "The 16,384 hash slots from left to right, where each node leads them; deeper is busier"
-        : "The hash slots that each node leads, a piece for every partition; deeper is busier"}
+        ? "The 16,384 hash slots from left to right, by leader; a stronger colour means more load"
+        : "The hash slots that each node leads, one segment per partition; a stronger colour means more load"}
       side={
         <span class="legend">
           <span>idle</span>
@@ -113,7 +113,7 @@ export function SlotStrips({ live, view }: { live: Live; view: DashboardView }) 
           const load = led.reduce((sum, { partition }) => sum + (loads.get(partition) ?? 0), 0);
           const words = `${counted(led.length, "leader")}, ${number(slotCount(led))} slots, ${
             short(load)
-          } writes a second`;
+          } writes per second`;
           return (
             <div key={member.nodeId} class={`strip-row${isSilent(member) ? " silent" : ""}`}>
               <span class="name">{member.name}</span>

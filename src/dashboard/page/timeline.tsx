@@ -25,7 +25,7 @@ export function Timeline({ view }: { view: DashboardView }) {
     <Section
       id="events"
       title="Events"
-      note="Elections, members, moves, disks; as the nodes tell them"
+      note="Elections, membership changes, moves and disk warnings reported by the nodes"
       side={newest.length <= SHOWN ? undefined : (
         <button type="button" onClick={() => setAll(!all)}>
           {all ? "Fewer" : `All ${newest.length}`}
@@ -48,7 +48,7 @@ export function Timeline({ view }: { view: DashboardView }) {
               </li>
             );
           })}
-          {shown.length === 0 ? <li class="nothing">Nothing yet.</li> : null}
+          {shown.length === 0 ? <li class="nothing">No events yet.</li> : null}
         </ol>
       </div>
     </Section>

@@ -27,9 +27,8 @@ export function transferVerb(partition: number, from: string | undefined, to: st
     meaning:
       `${to} takes over the leadership of partition ${partition}${
         from === undefined ? "" : ` from ${from}`
-      }. ` +
-      "Requests to it wait for a moment; nothing is lost. The balance of leaders may hand it back later.",
-    confirm: `Let ${to} lead`,
+      }. ` + "Requests pause briefly; no data is lost. Leader balancing may move it back later.",
+    confirm: `Transfer to ${to}`,
     path: `/cluster/partitions/${partition}/transfer`,
     document: { to },
   };
@@ -39,8 +38,8 @@ export function moveVerb(partition: number, from: string, to: string): Verb {
   return {
     label: to,
     meaning:
-      `${to} gets a copy of partition ${partition}. Once it is complete and ${to} votes, ${from}’s ` +
-      "replica is removed. All requests are served meanwhile.",
+      `${to} gets a replica of partition ${partition}. Once it has caught up and is a voter, ${from}’s ` +
+      "replica is removed. All requests are still served.",
     confirm: "Move the replica",
     path: `/cluster/partitions/${partition}/move`,
     document: { from, to },
@@ -57,30 +56,29 @@ export function memberVerbs(view: DashboardView, member: MemberRow): Verb[] {
   const narrow = others < 3
     ? ` Only ${counted(others, "other node")} ${
       others === 1 ? "is" : "are"
-    } in use: there will be fewer copies of everything, or it has to wait.`
+    } active, so partitions will have fewer replicas, or the operation will be blocked.`
     : "";
   const drain: Verb = {
     label: "Drain",
-    meaning:
-      `Its ${away} go to other nodes; ${name} stays a member without any, ready to be stopped. ` +
-      `All requests are served meanwhile, and it can be taken back at any time.${narrow}`,
+    meaning: `Its ${away} move to other nodes. ${name} remains a member and can then be stopped. ` +
+      `All requests are still served, and the drain can be undone at any time.${narrow}`,
     confirm: `Drain ${name}`,
     path,
     document: { action: "drain", node: name },
   };
   const remove: Verb = {
     label: "Remove",
-    meaning: `Its ${away} go to other nodes; then ${name} is no member of the cluster any more. ` +
-      `All requests are served meanwhile.${narrow}`,
+    meaning: `Its ${away} move to other nodes, and then ${name} is removed from the cluster. ` +
+      `All requests are still served.${narrow}`,
     confirm: `Remove ${name}`,
     danger: true,
     path,
     document: { action: "remove", node: name },
   };
   const activate: Verb = {
-    label: "Take back into use",
-    meaning: `${name} may hold replicas again, and gets its share of them by and by.`,
-    confirm: `Use ${name} again`,
+    label: "Reactivate",
+    meaning: `${name} can hold replicas again and gradually receives its share.`,
+    confirm: `Reactivate ${name}`,
     path,
     document: { action: "activate", node: name },
   };
@@ -92,8 +90,8 @@ export function addVerb(peer: string): Verb {
   return {
     label: "Add",
     meaning:
-      `The node that listens for its peers at ${peer} becomes a member, and gets its share of the replicas. ` +
-      "It has to run, with the same secret, and to belong to no cluster yet.",
+      `The node with peer address ${peer} becomes a member and receives its share of replicas. ` +
+      "It must be running, use the same secret, and not belong to a cluster yet.",
     confirm: "Add the node",
     path: "/cluster/members",
     document: { action: "add", peer },
@@ -119,7 +117,7 @@ export function Confirm(props: { verb: Verb; onBack: () => void; onDone: () => v
   return (
     <div class="confirm">
       <p>{verb.meaning}</p>
-      {failure === "" ? null : <p class="failure" role="alert">Refused: {failure}</p>}
+      {failure === "" ? null : <p class="failure" role="alert">Failed: {failure}</p>}
       <div class="actions">
         <button type="button" onClick={props.onBack} disabled={busy}>Back</button>
         <button
@@ -129,7 +127,7 @@ export function Confirm(props: { verb: Verb; onBack: () => void; onDone: () => v
           disabled={busy}
           autofocus
         >
-          {busy ? "Asking…" : verb.confirm}
+          {busy ? "Sending…" : verb.confirm}
         </button>
       </div>
     </div>

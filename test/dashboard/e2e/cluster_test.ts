@@ -13,7 +13,7 @@ async function leaderName(node: TestNode, partition: number): Promise<string> {
 }
 
 Deno.test({
-  name: "the page shows a healthy cluster, follows its leader's death, and sees it come back",
+  name: "the dashboard shows a healthy cluster, a leader's crash and its recovery",
   ...browserTest,
   async fn() {
     await using cluster = TestCluster.start({ nodes: 3, partitions: 4 });
@@ -49,11 +49,11 @@ Deno.test({
         const name = await shownLeader(page, partition);
         return name === await leaderName(asked, partition) && name !== victim.name;
       });
-      await page.waitForSelector(".health >> text=There is no other node to put its replicas on");
+      await page.waitForSelector(".health >> text=No other node can take its replicas");
       const health = await page.locator(".health.degraded").innerText();
-      assertStringIncludes(health, `${victim.name} does not answer.`);
+      assertStringIncludes(health, `${victim.name} is unreachable.`);
       const row = page.locator(".members tbody tr", { hasText: victim.name });
-      assertStringIncludes(await row.innerText(), "silent");
+      assertStringIncludes(await row.innerText(), "unreachable");
       cluster.spawn(victim);
       // The timeline is not checked, because a quick restart produces no liveness event.
       await waitUntilWell(page);

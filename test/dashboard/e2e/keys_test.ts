@@ -47,8 +47,7 @@ async function openKeys(page: Page, prefix: string): Promise<void> {
 const row = (page: Page, key: string) => page.locator(".key-list li button", { hasText: key });
 
 Deno.test({
-  name:
-    "keys are found by prefix, paged, shown as what they are, and followed while others change them",
+  name: "the key browser filters, paginates, formats values and updates live",
   ...browserTest,
   async fn() {
     for (let i = 0; i < 60; i++) {
@@ -117,14 +116,14 @@ Deno.test({
       await put(other, "form/new", "changed by somebody", "text/plain");
       await page.waitForSelector(".value >> text=changed by somebody");
       await (await fetch(`http://${other}/key/form%2Fnew`, { method: "DELETE" })).text();
-      await page.waitForSelector("text=This key is not there any more");
+      await page.waitForSelector("text=This key no longer exists");
       await row(page, "form/new").waitFor({ state: "detached" });
     });
   },
 });
 
 Deno.test({
-  name: "an edit is written on top of the revision that was shown, and on no other",
+  name: "an edit is conditional on the displayed revision",
   ...browserTest,
   async fn() {
     await put(http, "doc", BIG, JSON_TYPE);
@@ -143,12 +142,12 @@ Deno.test({
       await page.click("button >> text=Edit");
       await page.fill("textarea", '{"from":"me"}');
       const theirs = await put(http, "doc", '{"from":"somebody else"}', JSON_TYPE);
-      await page.waitForSelector(`text=Changed meanwhile, to revision ${theirs}`);
+      await page.waitForSelector(`text=Changed concurrently, now at revision ${theirs}`);
       await page.click("text=Save on top of revision");
       await page.waitForSelector(".conflict");
       assertStringIncludes(await page.locator(".conflict").innerText(), "Nothing was written");
       assertEquals(await read(http, "doc"), '{"from":"somebody else"}');
-      await page.click(`text=Write mine on top of ${theirs}`);
+      await page.click(`text=Overwrite revision ${theirs}`);
       await page.waitForSelector(".value >> text=me");
       assertEquals(await read(http, "doc"), '{"from":"me"}');
 

@@ -32,7 +32,7 @@ function pixels(page: Page, name: string): Promise<number> {
 }
 
 Deno.test({
-  name: "50 nodes with 1024 partitions are drawn, and what is wrong stands out",
+  name: "the map draws 50 nodes with 1024 partitions and highlights problems",
   ...browserTest,
   async fn() {
     await using server = new FakeDashboard(LARGE);
@@ -41,7 +41,11 @@ Deno.test({
       const leaders = await pixels(page, "leader");
       assert(leaders > 1025 * 4, `${leaders} pixels of leaders`);
       assertEquals(await pixels(page, "behind"), 0);
-      assertEquals(await pixels(page, "adding"), 0, "a copy without a vote is no move");
+      assertEquals(
+        await pixels(page, "adding"),
+        0,
+        "a permanent learner is not displayed as a move",
+      );
       assertEquals(await page.locator(".trouble").count(), 0);
       assertEquals(await page.locator(".members tbody tr").count(), 12);
 
@@ -52,12 +56,12 @@ Deno.test({
       }));
       server.show(withMember(lagging, "n17", SILENT));
       await page.waitForSelector(".health.broken");
-      assertStringIncludes(await page.locator(".sentence").innerText(), "n17 stopped answering");
+      assertStringIncludes(await page.locator(".sentence").innerText(), "n17 stopped responding");
       assert(await pixels(page, "behind") > 0);
       // The unreachable member sorts first.
       assertStringIncludes(await page.locator(".members tbody tr").first().innerText(), "n17");
       await page.click(".trouble button >> nth=0");
-      await page.waitForSelector("dialog[open] >> text=Hand leadership to");
+      await page.waitForSelector("dialog[open] >> text=Transfer leadership to");
       await page.keyboard.press("Escape");
 
       const canvas = page.locator(".picture canvas");
@@ -85,7 +89,7 @@ Deno.test({
       await card.locator("button[aria-pressed]").first().click();
       const from = await card.locator("button[aria-pressed=true]").innerText();
       await card.locator("button >> text=/^n40$/").click();
-      assertStringIncludes(await card.innerText(), "n40 gets a copy of partition 1");
+      assertStringIncludes(await card.innerText(), "n40 gets a replica of partition 1");
       await card.locator("text=Move the replica").click();
       await card.waitFor({ state: "detached" });
       assertEquals(server.posts, [{
@@ -98,7 +102,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "nothing is wider than a phone, small cluster or large, light or dark",
+  name: "the page fits a phone's width for small and large clusters in both themes",
   ...browserTest,
   async fn() {
     for (const view of [viewOf(3, 8), LARGE]) {
@@ -116,7 +120,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "a page that loses its node says so, dims what is old, and recovers by itself",
+  name: "the page reports a lost connection, dims stale data and reconnects",
   ...browserTest,
   async fn() {
     const view = viewOf(3, 8);

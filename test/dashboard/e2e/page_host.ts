@@ -27,7 +27,7 @@ export function withPage(
     page.on("request", (request) => {
       const { origin } = new URL(request.url());
       const isOwn = origin === new URL(url).origin || request.url().startsWith("data:");
-      if (!isOwn) problems.push(`asks for ${request.url()}`);
+      if (!isOwn) problems.push(`cross-origin request to ${request.url()}`);
     });
     await page.goto(url);
     await body(page);
@@ -37,7 +37,7 @@ export function withPage(
 
 /** Waits until the banner is healthy. Ignores disk warnings, which parallel tests can cause. */
 export async function waitUntilWell(page: Page): Promise<void> {
-  await until("the page finds nothing wrong", PATIENCE_MS, async () =>
+  await until("the dashboard is healthy", PATIENCE_MS, async () =>
     await page.evaluate(`(() => {
       const banner = document.querySelector(".health");
       const findings = [...(banner?.querySelectorAll(".sentence, .more b") ?? [])];

@@ -6,7 +6,7 @@ import { browserTest } from "../../support/browser.ts";
 import { FakeDashboard, PATIENCE_MS, withPage } from "./page_host.ts";
 
 Deno.test({
-  name: "a tab that nobody sees gives its connection back, and goes on when it is looked at",
+  name: "a hidden tab closes its stream and reopens it when visible",
   ...browserTest,
   async fn() {
     await using server = new FakeDashboard(viewOf(3, 4));
@@ -30,8 +30,7 @@ Deno.test({
 });
 
 Deno.test({
-  name:
-    "windows that show one node share a stream, and another one reads it when the first is closed",
+  name: "windows share one stream, and another window takes over when the reader is closed",
   ...browserTest,
   async fn() {
     const view = viewOf(3, 4);
@@ -43,7 +42,7 @@ Deno.test({
       await second.waitForSelector(".health.well");
       await until("one stream is open", PATIENCE_MS, () => server.streams === 1);
       await first.close();
-      await until("the other one reads it", PATIENCE_MS, () => server.streams === 1);
+      await until("the second window reads the stream", PATIENCE_MS, () => server.streams === 1);
       server.show({
         ...view,
         members: view.members.map((one, i) => i === 0 ? { ...one, diskLow: true } : one),

@@ -6,8 +6,7 @@ import { browserTest } from "../../support/browser.ts";
 import { waitUntilWell, withPage } from "./page_host.ts";
 
 Deno.test({
-  name:
-    "where tokens are asked for, so does the page; it keeps one for its tab and does no more with it than it may",
+  name: "the dashboard prompts for a token, stores it per tab and is limited by its roles",
   ...browserTest,
   async fn() {
     const dir = Deno.makeTempDirSync({ prefix: "pontoon-page-" });
@@ -26,7 +25,7 @@ Deno.test({
     await using cluster = TestCluster.start({ nodes: 3, flags: ["--token-file", file] });
     await cluster.ready();
     await withPage(`http://${cluster.nodes[0].http}/`, async (page) => {
-      await page.waitForSelector("text=This cluster asks for a token");
+      await page.waitForSelector("text=This cluster requires a token");
       await page.fill("#token", "wrong");
       await page.keyboard.press("Enter");
       await page.waitForSelector("text=The token is not known here");
@@ -42,7 +41,7 @@ Deno.test({
       await page.waitForSelector("dialog[open] >> text=does not allow the role admin");
       const other = await page.context().browser()!.newPage();
       await other.goto(page.url());
-      await other.waitForSelector("text=This cluster asks for a token");
+      await other.waitForSelector("text=This cluster requires a token");
       await other.close();
     });
     Deno.removeSync(dir, { recursive: true });

@@ -15,7 +15,7 @@ async function confirmed(page: Page): Promise<boolean> {
   const card = page.locator("dialog[open]");
   await card.locator(".confirm .actions button").last().click();
   const answered = await until(
-    "the card closes, or says why not",
+    "the dialog closes or shows an error",
     PATIENCE_MS,
     async () =>
       await card.count() === 0 ? "taken" : await card.locator(".failure").count() > 0 && "refused",
@@ -27,8 +27,7 @@ async function confirmed(page: Page): Promise<boolean> {
 }
 
 Deno.test({
-  name:
-    "leadership is handed over and a node drained from the page, after it has said what that means",
+  name: "the dashboard transfers leadership and drains a node after explaining each action",
   ...browserTest,
   async fn() {
     await using cluster = TestCluster.start({ nodes: 4, partitions: 4 });
@@ -38,21 +37,21 @@ Deno.test({
       await waitUntilWell(page);
       const card = page.locator("dialog[open]");
       // Retry, because leader balancing may move the leader first.
-      const successor = await until("a transfer is taken", PATIENCE_MS, async () => {
+      const successor = await until("a transfer is accepted", PATIENCE_MS, async () => {
         await page.locator('.map .cell[title^="Partition 2 on "]').first().click();
         const to = await card.locator(".verbs button").first().innerText();
         await card.locator(".verbs button").first().click();
         const meaning = await card.innerText();
         assertStringIncludes(meaning, `${to} takes over the leadership of partition 2`);
-        assertMatch(meaning, /Requests to it wait for a moment; nothing is lost/);
+        assertMatch(meaning, /Requests pause briefly; no data is lost/);
         return await confirmed(page) ? to : undefined;
       });
       await page.waitForSelector(`.timeline >> text=${successor} was elected leader`);
       const drained = cluster.nodes[3].name;
-      await until("the drain is taken", PATIENCE_MS, async () => {
+      await until("the drain is accepted", PATIENCE_MS, async () => {
         await page.click(`.members button.link >> text=${drained}`);
         await card.locator(".verbs button >> text=Drain").click();
-        assertStringIncludes(await card.innerText(), "stays a member without any");
+        assertStringIncludes(await card.innerText(), "remains a member");
         return await confirmed(page);
       });
       await page.waitForSelector(`.health >> text=${drained} is drained`, {

@@ -8,7 +8,7 @@ import { useRef, useState } from "hono/jsx/dom";
 import type { DashboardView, PartitionRow } from "../view.ts";
 import { partitionsText } from "../words.ts";
 import { isSilent } from "../finding.ts";
-import { type CellKind, cellKind, cellWords, partitionTitle } from "./partition_map.tsx";
+import { type CellKind, cellKind, cellWords, partitionTitle } from "./replica_cell.ts";
 import { colour, prepare, useCanvas } from "./ui.tsx";
 
 const COLUMN_MIN = 4;

@@ -6,61 +6,16 @@
 
 import { useState } from "hono/jsx/dom";
 import { isSilent } from "../finding.ts";
-import type { DashboardView, MemberRow, PartitionRow, ReplicaCell } from "../view.ts";
+import type { DashboardView, PartitionRow, ReplicaCell } from "../view.ts";
 import { counted, number, short } from "../words.ts";
 import type { Live } from "./live.ts";
 import { MapPicture } from "./map_picture.tsx";
+import { type CellKind, cellKind, cellWords, partitionTitle } from "./replica_cell.ts";
 import { Dialog, Section } from "./ui.tsx";
 import { Confirm, moveVerb, transferVerb, type Verb, VerbList } from "./verbs.tsx";
 
 const TABLE_PARTITIONS_MAX = 24;
 const TABLE_MEMBERS_MAX = 12;
-/** Lag in entries at which a replica is marked as behind. Less is normal under load. */
-const LAG_SHOWN = 100;
-
-/** Display state of a replica. It is also the cell's CSS class. */
-export type CellKind =
-  | "leader"
-  | "voter"
-  | "learner"
-  | "adding"
-  | "removing"
-  | "behind"
-  | "broken"
-  | "silent";
-
-export function cellKind(member: MemberRow, cell: ReplicaCell): CellKind {
-  if (cell.trouble !== undefined) return "broken";
-  if (isSilent(member)) return "silent";
-  if (cell.change === "adding") return "adding";
-  if (cell.role === "leader") return "leader";
-  if (cell.change === "removing") return "removing";
-  return Math.max(cell.behind ?? 0, cell.unapplied ?? 0) >= LAG_SHOWN
-    ? "behind"
-    : cell.role === "learner"
-    ? "learner"
-    : "voter";
-}
-
-export function cellWords(member: MemberRow, row: PartitionRow, cell: ReplicaCell): string {
-  const parts = [
-    cell.role === "leader" ? "leader" : cell.role === "learner" ? "learner" : "follower",
-  ];
-  if (cell.change === "adding") parts.push("being added");
-  if (cell.change === "removing") parts.push("being removed");
-  if (cell.trouble !== undefined) parts.push(cell.trouble);
-  if (isSilent(member)) parts.push("node unreachable");
-  else {
-    if (cell.behind !== undefined && cell.role !== "leader") {
-      parts.push(cell.behind === 0 ? "up to date" : `${number(cell.behind)} entries behind`);
-    }
-    if (cell.unapplied !== undefined && cell.unapplied > 0) {
-      parts.push(`${number(cell.unapplied)} committed, not yet applied`);
-    }
-  }
-  if (cell.role === "leader" && row.term !== undefined) parts.push(`term ${row.term}`);
-  return parts.join(", ");
-}
 
 function partitionName(partition: number): string {
   return partition === 0 ? "meta" : String(partition);
@@ -245,10 +200,6 @@ function moveFocus(event: KeyboardEvent): void {
     event.preventDefault();
     return button.focus();
   }
-}
-
-export function partitionTitle(partition: number): string {
-  return partition === 0 ? "The meta group" : `Partition ${partition}`;
 }
 
 /** Dialog with a partition's details and its admin actions. */

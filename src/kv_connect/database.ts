@@ -1,12 +1,12 @@
-// How a database of Deno KV lies in the store: its name is a hash tag, so that all its keys are of one partition, and
-// its versionstamps are the revisions of that partition after a generation. Names and numbers only, no I/O.
+// Key layout and versionstamps of a Deno KV database. The database name is a hash tag, so all its
+// keys are in one partition, whose revisions serve as versionstamps.
 //
-//   {deno/NAME}:KEY   an entry; KEY is what the client made of its parts, in its order
-//   {deno/NAME}!      the generation, and the cluster that it belongs to
-//   versionstamp      generation u16, revision u64; 20 hex digits for programs
+//   {deno/NAME}:KEY   an entry; KEY is the client's order-preserving encoding of the key parts
+//   {deno/NAME}!      the generation and the ID of the cluster that it belongs to
+//   versionstamp      generation u16, revision u64; programs see it as 20 hex digits
 //
-// Revisions begin anew when a backup is restored into another cluster. The generation rises then, so that versionstamps
-// go on rising and old ones match nothing.
+// Revisions restart when a backup is restored into another cluster. The generation is then
+// incremented, so that versionstamps keep increasing and old ones never match.
 
 import type { Revision } from "../base/ids.ts";
 import type { Key, RecordView } from "../store/types.ts";
@@ -23,21 +23,21 @@ const NAME = /^[A-Za-z0-9._-]{1,64}$/;
 const VERSIONSTAMP_SIZE_BYTES = 10;
 const GENERATION_MAX = 0xffff;
 
-/** How a value's encoding is kept. */
+/** Content type under which each value encoding is stored. */
 export const CONTENT_TYPES: Readonly<Record<Encoding, string>> = {
   [Encoding.V8]: "application/vnd.deno.kv.v8",
   [Encoding.U64]: UNSIGNED_64_TYPE,
   [Encoding.Bytes]: "application/octet-stream",
 };
 
-/** What every key of the database begins with; undefined if no database can have this name. */
+/** Returns the hash tag that prefixes all keys of a database, or undefined for an invalid name. */
 export function tagOf(name: string): string | undefined {
   return NAME.test(name) ? `{deno/${name}}` : undefined;
 }
 
 export class Database {
   readonly name: string;
-  /** What the keys of its entries begin with. */
+  /** Key prefix of the database's entries. */
   readonly prefix: string;
   readonly generationKey: Key;
 
@@ -65,7 +65,10 @@ export class Database {
   }
 }
 
-/** Format 16 of V8 differs from 15 only in lengths beyond 4 GiB, which no value has; Node reads up to 15. */
+/**
+ * Relabels V8 serialization format 16 as 15, the highest that Node reads. The formats differ only
+ * in lengths above 4 GiB, which no value reaches.
+ */
 function readableByNode(value: Uint8Array | string): Uint8Array | string {
   if (typeof value === "string") {
     return value.startsWith("\xff\x10") ? `\xff\x0f${value.slice(2)}` : value;
@@ -89,7 +92,7 @@ export function versionstampOf(generation: number, revision: Revision): Uint8Arr
   return bytes;
 }
 
-/** The revision that a versionstamp names; undefined if it is none of this generation. */
+/** Extracts a versionstamp's revision. Returns undefined if it is invalid for this generation. */
 export function revisionOf(versionstamp: Uint8Array, generation: number): Revision | undefined {
   const view = new DataView(versionstamp.buffer, versionstamp.byteOffset, versionstamp.length);
   if (versionstamp.length !== VERSIONSTAMP_SIZE_BYTES || view.getUint16(0) !== generation) {
@@ -101,12 +104,14 @@ export function revisionOf(versionstamp: Uint8Array, generation: number): Revisi
     : undefined;
 }
 
-/** The first four of a versionstamp's 20 hex digits; the store adds the other 16 (`putStamped`). */
+/**
+ * Returns the first 4 hex digits of a versionstamp. The `putStamped` operation adds the other 16.
+ */
 export function generationDigits(generation: number): string {
   return generation.toString(16).padStart(4, "0");
 }
 
-/** What stands under the generation's key. */
+/** The value stored under the generation key. */
 export interface Generation {
   readonly generation: number;
   readonly clusterId: string;
@@ -116,20 +121,20 @@ export function encodeGeneration({ generation, clusterId }: Generation): Uint8Ar
   return new TextEncoder().encode(`${generation} ${clusterId}`);
 }
 
-/** Undefined if there is none, or another program wrote there. */
+/** Parses the generation record. Returns undefined if it is absent or malformed. */
 export function readGeneration(record: RecordView | undefined): Generation | undefined {
   if (record === undefined) return undefined;
   const found = /^(\d{1,5}) (\S+)$/.exec(plainValue(wholeValue(record.value)));
   return found === null ? undefined : { generation: Number(found[1]), clusterId: found[2] };
 }
 
-/** The generation of a database that came from elsewhere, or is new. */
+/** Returns the generation for a new database, or for one restored from another cluster. */
 export function nextGeneration(found: Generation | undefined, clusterId: string): Generation {
   const generation = found === undefined ? 0 : Math.min(found.generation + 1, GENERATION_MAX);
   return { generation, clusterId };
 }
 
-/** A UUID that all nodes of the cluster make alike, from the hash of cluster and name. */
+/** Formats a hash of the cluster ID and database name as a UUID, which is the same on all nodes. */
 export function databaseIdOf(hash: Uint8Array): string {
   const hex = Array.from(hash.subarray(0, 16), (byte) => byte.toString(16).padStart(2, "0")).join(
     "",

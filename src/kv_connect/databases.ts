@@ -1,5 +1,8 @@
-// Reads and writes of databases, as KV Connect asks for them, through the node's service. Each request takes effect in one
-// step of the database's partition. Owns the generations that versionstamps stand on.
+// Executes KV Connect reads and atomic writes on the node's service. Each request takes effect
+// atomically in the database's partition.
+//
+// The generation of each database (see `database.ts`) is cached. Every read fetches it along with
+// the entries, and every write is conditional on it, so a stale cache entry is always detected.
 
 import type { PartitionId } from "../base/ids.ts";
 import { bytesFromLatin1, utf8Bytes } from "../base/bytes.ts";
@@ -51,11 +54,11 @@ export interface DatabasesOptions {
   readonly service: NodeService;
   readonly random: Random;
   readonly digest: Digest;
-  /** How long a request may wait, a change of leader included. */
+  /** Timeout for a request, including any wait for a new leader. */
   readonly requestTimeoutMs: number;
 }
 
-/** What a client may send in one request. Deno's own client holds its callers to the same. */
+/** Limits per request. Deno's client enforces the same limits. */
 const LIMITS = {
   keySizeBytes: 2048,
   valueSizeBytes: 65_536,
@@ -65,24 +68,24 @@ const LIMITS = {
   mutations: 1000,
   watchedKeys: 10,
 } as const;
-/** Key and value of an entry. */
+/** Maximum combined size of an entry's key and value. */
 export const ENTRY_SIZE_BYTES_MAX = LIMITS.keySizeBytes + LIMITS.valueSizeBytes;
 const U64_SIZE_BYTES = 8;
-/** How often a write begins anew because the generation, or what it adds to, changed under it. */
+/** Maximum attempts of a write whose generation or summed keys change concurrently. */
 const ATTEMPTS_MAX = 30;
 
 export interface ReadOptions {
   readonly client?: Client;
-  /** Long answers are not copied: `release` has to be called. */
+  /** Whether to return large values without copying them. The caller must then call `release`. */
   readonly inPlace?: true;
 }
 
-/** What a database held at one moment. */
+/** Entries read at one applied index. */
 export interface Snapshot {
   readonly ranges: readonly (readonly KvEntry[])[];
   readonly partition: PartitionId;
   readonly appliedIndex: number;
-  /** Call it when the entries are not looked at any more. */
+  /** Releases values that were read in place. Call it once the entries are no longer needed. */
   readonly release?: () => void;
 }
 
@@ -90,7 +93,7 @@ function demand(holds: boolean, message: string): asserts holds {
   if (!holds) throw new Refusal(400, message);
 }
 
-/** Every request is checked against its database's id, which takes a hash. */
+/** Size of the database ID cache, which saves computing a hash for every request. */
 const IDS_KNOWN_MAX = 1000;
 
 /** The state that the views of all principals share. */
@@ -125,20 +128,20 @@ export class Databases {
     return new Databases({ ...this.#options, service }, this.#shared);
   }
 
-  /** The same on every node of the cluster. */
+  /** Returns the database's ID, which is the same on every node of the cluster. */
   idOf({ name }: Database): string {
     const cluster = this.#cluster();
     let id = this.#shared.ids.get(name);
     if (id === undefined) {
       id = databaseIdOf(this.#options.digest.sha256(utf8Bytes(`${cluster}/${name}`)));
       if (this.#shared.ids.size === IDS_KNOWN_MAX) this.#shared.ids.clear();
-      // It is another one once the node belongs to a cluster.
+      // Do not cache the ID yet, because it changes when the node joins a cluster.
       if (cluster !== "") this.#shared.ids.set(name, id);
     }
     return id;
   }
 
-  /** Empty while this node belongs to no cluster. */
+  /** Returns the cluster ID, or an empty string if this node has not joined a cluster. */
   #cluster(): string {
     return this.#shared.clusterId ||= this.#options.service.cluster().clusterId;
   }
@@ -147,9 +150,11 @@ export class Databases {
     return { forward: "forward", timeoutMs: this.#options.requestTimeoutMs, client };
   }
 
-  // --------------------------------------------------------------------------------------- generations
+  // Generations.
 
-  /** Makes sure that the database has a generation of this cluster. Throws Refusal. */
+  /**
+   * Returns the database's generation in this cluster, creating it if necessary. Throws `Refusal`.
+   */
   async open(database: Database): Promise<Generation> {
     const known = this.#shared.generations.get(database.name);
     if (known !== undefined) return known;
@@ -157,7 +162,9 @@ export class Databases {
     return await this.#own(database, record);
   }
 
-  /** The generation that `record` tells, or a new one if it came from another cluster. */
+  /**
+   * Returns the generation in `record` if it belongs to this cluster, or else commits a new one.
+   */
   async #own(database: Database, record: RecordView | undefined): Promise<Generation> {
     const found = readGeneration(record);
     const clusterId = this.#cluster();
@@ -179,14 +186,14 @@ export class Databases {
       this.#shared.generations.set(database.name, next);
       return next;
     }
-    // Another node was faster.
+    // Another node won the race, so use the generation that it wrote.
     const got = result.kind === "txn" ? result.results[0] : undefined;
     if (got?.kind === "get" && !got.omitted) return await this.#own(database, got.record);
     const { records: [current] } = await this.#read(database, [key], []);
     return await this.#own(database, current);
   }
 
-  // -------------------------------------------------------------------------------------------- reads
+  // Reads.
 
   async #read(
     database: Database,
@@ -209,7 +216,7 @@ export class Databases {
     return answer;
   }
 
-  /** Throws Refusal. */
+  /** Reads all ranges at one applied index. Throws `Refusal`. */
   async read(
     database: Database,
     ranges: readonly ReadRange[],
@@ -224,7 +231,7 @@ export class Databases {
       entries += limit;
     }
     demand(entries <= LIMITS.entries, `Too many entries (max ${LIMITS.entries})`);
-    // A get comes as a range of one key; such keys need no walk through the order.
+    // A get arrives as a single-key range. A point lookup is cheaper than a range scan.
     const isKey = ({ start, end, reverse }: ReadRange) => !reverse && end === `${start}\0`;
     const single = ranges.filter(isKey);
     const keys = [database.generationKey, ...single.map(({ start }) => database.key(start))];
@@ -249,7 +256,7 @@ export class Databases {
     };
   }
 
-  /** By what stood beside the entries that were read. */
+  /** Resolves the generation from the record that was read together with the entries. */
   #current(database: Database, record: RecordView | undefined): Generation | Promise<Generation> {
     const found = readGeneration(record);
     if (found !== undefined && found.clusterId === this.#cluster()) {
@@ -259,7 +266,7 @@ export class Databases {
     return this.#own(database, record);
   }
 
-  /** Entries of up to ten keys at one moment. Throws Refusal. */
+  /** Reads up to ten keys at one applied index. Throws `Refusal`. */
   async readKeys(
     database: Database,
     keys: readonly string[],
@@ -273,7 +280,7 @@ export class Databases {
     );
   }
 
-  // ------------------------------------------------------------------------------------------- writes
+  // Writes.
 
   async #commit(database: Database, command: TxnCommand): Promise<WriteAnswer> {
     const { service, random } = this.#options;
@@ -289,7 +296,9 @@ export class Databases {
     return answer;
   }
 
-  /** The versionstamp of the commit; undefined if a check failed. Throws Refusal. */
+  /**
+   * Commits a write. Returns its versionstamp, or undefined if a check failed. Throws `Refusal`.
+   */
   async write(
     database: Database,
     write: AtomicWrite,
@@ -358,7 +367,7 @@ export class Databases {
     throw new Refusal(503, "Not applied: others change the database all the time");
   }
 
-  /** What the keys hold to which the mutations add plain numbers. */
+  /** Reads the current records of the keys that have a `number` or `bigint` sum. */
   async #addedTo(
     database: Database,
     mutations: readonly Mutation[],
@@ -378,7 +387,10 @@ function heldIn(record: RecordView | undefined): Held | undefined {
     };
 }
 
-/** Undefined if a check can't hold: its versionstamp is none of this generation. */
+/**
+ * Converts checks to comparisons. Returns undefined if a check is certain to fail because its
+ * versionstamp is not from this generation.
+ */
 function comparesOf(
   database: Database,
   checks: readonly Check[],

@@ -1,18 +1,18 @@
-// The messages of KV Connect: what clients ask for, and what they are answered. Encoding and decoding only.
-// Source: the schema `datapath` of KV Connect, versions 2 and 3.
+// Protobuf codec for KV Connect requests and responses, following the `datapath` schema of protocol
+// versions 2 and 3. All decoders throw `CodecError` on malformed input.
 
 import { latin1FromBytes } from "../base/bytes.ts";
 import { CodecError } from "../base/codec.ts";
 import { ANSWER_CHUNK_SIZE_BYTES } from "../base/limits.ts";
 import { type Field, fieldSize, fieldsOf, MessageWriter } from "./protobuf.ts";
 
-/** How a value is encoded. */
+/** Value encodings, numbered as in the schema. */
 export const Encoding = { V8: 1, U64: 2, Bytes: 3 } as const;
 export type Encoding = typeof Encoding[keyof typeof Encoding];
 
 export const MutationType = { Set: 1, Delete: 2, Sum: 3, Max: 4, Min: 5, SetStamped: 9 } as const;
 
-/** Keys are byte strings, one character a byte, as the store has them. */
+/** A key range. Keys are strings with one character per byte, as in the store. */
 export interface ReadRange {
   readonly start: string;
   readonly end: string;
@@ -22,7 +22,7 @@ export interface ReadRange {
 
 export interface Check {
   readonly key: string;
-  /** 10 bytes; empty: the key must be absent. */
+  /** Expected 10-byte versionstamp, or empty if the key must be absent. */
   readonly versionstamp: Uint8Array;
 }
 
@@ -31,7 +31,7 @@ export interface Mutation {
   readonly key: string;
   readonly data: Uint8Array;
   readonly encoding: number;
-  /** By the client's clock; 0: never. */
+  /** Expiry time by the client's clock, or 0 for none. */
   readonly expiresAtMs: number;
 }
 
@@ -44,7 +44,7 @@ export interface AtomicWrite {
 export interface KvEntry {
   readonly key: string;
   readonly valueLength: number;
-  /** Bytes, or one character for each: made when it is written. */
+  /** Returns the value as bytes or as one character per byte. It is called only during encoding. */
   value(): Uint8Array | string;
   readonly encoding: Encoding;
   readonly versionstamp: Uint8Array;
@@ -68,7 +68,7 @@ function numberOf(field: Field): number {
   return field.varint;
 }
 
-/** Throws CodecError, as all readers here. */
+/** Decodes the ranges of a `snapshot_read` request. */
 export function readSnapshotRead(message: Uint8Array): ReadRange[] {
   const ranges: ReadRange[] = [];
   for (const field of fieldsOf(message)) {
@@ -136,7 +136,7 @@ export function readWatch(message: Uint8Array): string[] {
   return keys;
 }
 
-/** Bytes of an entry: key, value, encoding in two bytes, versionstamp. */
+/** Returns an entry's encoded size. Its `encoding` field takes two bytes. */
 function entrySize({ key, valueLength, versionstamp }: KvEntry): number {
   return fieldSize(key.length) + fieldSize(valueLength) + 2 + fieldSize(versionstamp.length);
 }
@@ -151,8 +151,8 @@ function writeEntry(writer: MessageWriter, field: number, entry: KvEntry): void 
 }
 
 /**
- * What was found in each range, in the order in which they were asked for. Made chunk by chunk, each value copied once;
- * short answers are one chunk.
+ * Encodes a `snapshot_read` response in chunks, copying each value once. The last chunk is the
+ * return value, so a small response yields nothing.
  */
 export function* snapshotReadOutput(
   ranges: readonly (readonly KvEntry[])[],
@@ -180,8 +180,8 @@ export function checkFailureOutput(): Uint8Array<ArrayBuffer> {
 }
 
 /**
- * A frame of a watch: length u32 little-endian, message. Every key is marked as changed each time: Deno takes one that
- * is not marked for deleted.
+ * Encodes a watch frame: a little-endian u32 length and a message. Every key is marked as changed,
+ * because Deno's client treats an unmarked key as deleted.
  */
 export function watchFrame(entries: readonly (KvEntry | undefined)[]): Uint8Array<ArrayBuffer> {
   const output = new MessageWriter().number(1, SUCCESS);
@@ -197,5 +197,5 @@ export function watchFrame(entries: readonly (KvEntry | undefined)[]): Uint8Arra
   return frame;
 }
 
-/** A frame without a message: the stream lives. */
+/** Keep-alive frame with an empty message. */
 export const SIGN_OF_LIFE: Uint8Array<ArrayBuffer> = new Uint8Array(4);

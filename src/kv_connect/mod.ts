@@ -1,3 +1,4 @@
-// The door for Deno KV: databases of Deno.openKv() on the HTTP server that is there. See README.md.
+// Deno KV Connect frontend, which serves `Deno.openKv()` on the node's HTTP server. See
+// `README.md`.
 
 export { databaseTagOf, kvConnectPathOf, KvConnectRoutes } from "./routes.ts";

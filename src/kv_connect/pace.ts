@@ -1,25 +1,28 @@
-// Lets answers go out some at a time. What a partition commits or reads together is answered in one turn, and clients of
-// Deno KV, which send everything over one connection, take it all in one turn of theirs: client and node would take
-// turns, each idle while the other works. So the client gets the first answers while the others are still being written.
+// Paces responses by releasing a limited number per event loop turn.
+//
+// A partition completes a whole batch of requests in one turn, and a Deno KV client, which uses a
+// single connection, would receive all the responses together. Client and node would then
+// alternate, each idle while the other works. Pacing lets the client process the first responses
+// while the node writes the rest.
 
 import type { Clock } from "../platform/ports.ts";
 
-/** Answers of one turn: fewer cost more turns, more leave the client waiting. */
+/** Responses per turn. Fewer cost extra turns, and more leave the client idle. */
 export const AT_ONCE = 16;
 
 export class Pace {
   readonly #clock: Pick<Clock, "defer">;
-  /** Of this turn. */
+  /** Number of responses released in this turn. */
   #count = 0;
   #isCounting = false;
-  /** In the order in which they came. */
+  /** FIFO queue of responses that wait for a later turn. */
   readonly #waiting: (() => void)[] = [];
 
   constructor(clock: Pick<Clock, "defer">) {
     this.#clock = clock;
   }
 
-  /** Resolves when an answer may go: at once, or in one of the next turns. */
+  /** Returns undefined if a response may be sent now, or else a promise for its turn. */
   turn(): Promise<void> | undefined {
     this.#countAnew();
     if (this.#count < AT_ONCE) {

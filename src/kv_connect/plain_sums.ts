@@ -1,16 +1,19 @@
-// Sums of plain numbers: `mutate({ type: "sum", value: 5n })`. Programs send and keep them as V8 writes them, which the
-// store knows nothing of, so a sum becomes a value that is set if its key still holds what was added to.
+// Implements sums of `number` and `bigint` values, as in `mutate({ type: "sum", value: 5n })`, by
+// optimistic read-modify-write.
+//
+// These values are V8-serialized, which the store cannot interpret. Each sum is therefore computed
+// here and becomes a set, which `databases.ts` makes conditional on the revision that it read.
 
 import { v8ValueOf } from "../client/deno_kv/v8_value.ts";
 import { Encoding, type Mutation, MutationType } from "./messages.ts";
 import { Refusal } from "./refusal.ts";
 
 const VERSION_TAG = 0xff;
-/** Of V8's format; later ones write numbers alike. */
+/** V8 serialization format version. Later versions encode numbers identically. */
 const VERSION = 15;
 const U64_SIZE_BYTES = 8;
 
-/** What a key holds, or will once the mutations before have been done. */
+/** A key's value, including the effect of earlier mutations in the same write. */
 export interface Held {
   readonly data: Uint8Array;
   readonly encoding: number;
@@ -20,7 +23,7 @@ export function isPlainSum({ type, encoding }: Mutation): boolean {
   return type === MutationType.Sum && encoding === Encoding.V8;
 }
 
-/** The number that V8 has written; undefined if it is another value. */
+/** Decodes a V8-serialized `number` or `bigint`. Returns undefined for any other value. */
 function numberIn(data: Uint8Array): number | bigint | undefined {
   try {
     const value = v8ValueOf(data);
@@ -71,7 +74,9 @@ function sumOf(held: Held | undefined, operand: Uint8Array): Held {
   throw new Refusal(400, "A sum needs two numbers of one kind: nothing was done");
 }
 
-/** The mutations with each plain sum as the value that it comes to. `held` is what the keys of such sums hold. */
+/**
+ * Replaces each plain sum with a set of its result. `held` has the current values of those keys.
+ */
 export function withSums(
   mutations: readonly Mutation[],
   held: ReadonlyMap<string, Held | undefined>,

@@ -1,5 +1,5 @@
-// As much of Protocol Buffers' wire format as KV Connect needs: varints, length-delimited fields, fixed ones to skip.
-// Knows no message. Source: protobuf.dev, Encoding.
+// Minimal, schema-less Protocol Buffers wire codec for KV Connect. It reads and writes varints and
+// length-delimited fields, and skips fixed-width fields. See "Encoding" on protobuf.dev.
 
 import { BytesWriter, CodecError } from "../base/codec.ts";
 
@@ -7,21 +7,21 @@ const VARINT = 0;
 const FIXED64 = 1;
 const LENGTH = 2;
 const FIXED32 = 5;
-/** Of 64 bits, 7 a byte. */
+/** Maximum length of a 64-bit varint, at 7 bits per byte. */
 const VARINT_SIZE_BYTES_MAX = 10;
-/** Numbers up to this length are summed up as they are: 49 bits. */
+/** Longest varint (49 bits) that is decoded without `BigInt`. */
 const VARINT_SIZE_BYTES_SHORT = 7;
 
-/** What a field holds. */
+/** A decoded field. */
 export interface Field {
   readonly number: number;
-  /** Of a length-delimited field: a view on what is read. */
+  /** Contents of a length-delimited field, as a view into the message. */
   readonly bytes: Uint8Array | undefined;
-  /** Of a varint, as int64 is sent; rounded beyond 2^53. */
+  /** Value of a varint field, read as int64 and rounded above 2^53. */
   readonly varint: number | undefined;
 }
 
-/** The fields of a message in their order, those of fixed length left out. Throws CodecError. */
+/** Yields a message's fields in order, skipping fixed-width ones. Throws `CodecError`. */
 export function* fieldsOf(message: Uint8Array): Generator<Field> {
   let at = 0;
   const next = (): number => {
@@ -79,28 +79,28 @@ export function* fieldsOf(message: Uint8Array): Generator<Field> {
   }
 }
 
-/** Bytes of a varint. */
+/** Returns the encoded size of a varint. */
 function varintSize(value: number): number {
   let size = 1;
   for (let rest = value; rest >= 0x80; rest = Math.floor(rest / 0x80)) size++;
   return size;
 }
 
-/** Bytes of a length-delimited field of `length` bytes, whose number is below 16. */
+/** Returns the encoded size of a length-delimited field whose number is below 16. */
 export function fieldSize(length: number): number {
   return 1 + varintSize(length) + length;
 }
 
-/** Buffers of messages that were taken: a new one would cost as much as writing a short message. */
+/** Pool of reusable buffers. Allocating one costs as much as encoding a small message. */
 const spareWriters: BytesWriter[] = [];
-/** As deep as messages are nested, and a few more. */
+/** Pool size, a little more than the deepest nesting of messages. */
 const SPARE_WRITERS_MAX = 8;
 
-/** Writes messages. Fields that hold their default value may be left out, as proto3 does. */
+/** Builds a message. As in proto3, callers may omit fields that have their default value. */
 export class MessageWriter {
   readonly #writer: BytesWriter;
 
-  /** `sizeBytes` is known of long messages, which are to be had by {@linkcode MessageWriter.view}. */
+  /** For a large message, pass `sizeBytes` and finish with {@linkcode MessageWriter.view}. */
   constructor(sizeBytes?: number) {
     this.#writer = sizeBytes === undefined
       ? spareWriters.pop() ?? new BytesWriter()
@@ -111,7 +111,7 @@ export class MessageWriter {
     return this.#writer.length;
   }
 
-  /** A whole number from 0 on. */
+  /** Writes a non-negative integer as a varint field. */
   number(field: number, value: number): this {
     this.#varint(field << 3 | VARINT);
     this.#varint(value);
@@ -124,26 +124,26 @@ export class MessageWriter {
     return this;
   }
 
-  /** Bytes that are given as characters, one each. */
+  /** Writes a bytes field from a string with one character per byte. */
   latin1(field: number, value: string): this {
     this.head(field, value.length);
     this.#writer.latin1(value);
     return this;
   }
 
-  /** The message. Nothing may be written afterwards. */
+  /** Returns the message and recycles the buffer. The writer must not be used afterwards. */
   take(): Uint8Array<ArrayBuffer> {
     const message = this.#writer.take();
     if (spareWriters.length < SPARE_WRITERS_MAX) spareWriters.push(this.#writer);
     return message;
   }
 
-  /** What was written, without a copy. Nothing may be written afterwards. */
+  /** Returns the message without copying it. The writer must not be used afterwards. */
   view(): Uint8Array<ArrayBuffer> {
     return this.#writer.view();
   }
 
-  /** Begins a field whose `length` bytes follow. */
+  /** Writes the tag and length of a field whose `length` bytes follow. */
   head(field: number, length: number): this {
     this.#varint(field << 3 | LENGTH);
     this.#varint(length);

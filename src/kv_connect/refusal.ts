@@ -1,9 +1,12 @@
-// What clients of Deno KV are told when a request is not done. They repeat what is answered with 5xx, blindly and for
-// ever, and throw on anything else: so 503 stands for "not applied" alone, and an unknown outcome is 409.
+// Maps failures to the HTTP statuses of KV Connect.
+//
+// Deno KV clients retry every 5xx response indefinitely, without an idempotency key, and throw on
+// any other error. A 503 is therefore sent only if the request was not applied, and an unknown
+// outcome is reported as 409 (invariant: 503-means-not-applied).
 
 import type { Failure } from "../node/service.ts";
 
-/** A request that is answered with a text. Thrown; the routes make a response of it. */
+/** An error that the routes convert to a plain-text response. */
 export class Refusal extends Error {
   readonly status: number;
 
@@ -14,7 +17,7 @@ export class Refusal extends Error {
   }
 }
 
-/** Causes for which repeating is useless. */
+/** Failure codes for which a retry cannot succeed. */
 const FINAL: ReadonlySet<string> = new Set(["feature-level", "conflict", "read-too-large"]);
 
 export function refusalOf(failure: Failure): Refusal {

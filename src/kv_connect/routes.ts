@@ -1,5 +1,6 @@
-// The routes of KV Connect: POST /kv/NAME exchanges metadata, POST /kv/NAME/snapshot_read, atomic_write and watch are
-// the data path. Never throws or rejects: what goes wrong is a text with a status that clients digest (refusal.ts).
+// HTTP routes of KV Connect. `POST /kv/NAME` is the metadata exchange, and `snapshot_read`,
+// `atomic_write` and `watch` below it form the data path. Every error becomes a plain-text response
+// with a status that is safe for the client's retry policy (see `refusal.ts`).
 
 import { CodecError } from "../base/codec.ts";
 import {
@@ -28,14 +29,18 @@ import { watchFrames } from "./watch.ts";
 
 const PREFIX = "/kv/";
 const ACTIONS: ReadonlySet<string> = new Set(["snapshot_read", "atomic_write", "watch"]);
-/** Of the protocol. Version 1 has no relative endpoints, which reach the cluster as the client did. */
+/**
+ * Supported protocol versions, preferred first. Version 1 lacks relative endpoint URLs, which let a
+ * client keep using the address at which it reached the cluster.
+ */
 const VERSIONS: readonly number[] = [3, 2];
 /**
- * Clients exchange metadata every minute whatever it says; after it no call works without a new exchange. Metadata
- * stays true as long as the cluster does, and another cluster answers 401.
+ * Metadata expiry, set far in the future. Clients refresh metadata every minute anyway, but expiry
+ * would block all calls until the next exchange. Metadata is valid for the cluster's lifetime, and
+ * a different cluster responds with 401.
  */
 const EXPIRES_AT = "2999-01-01T00:00:00.000Z";
-/** The token of clients that need none: Deno's client always sends one. */
+/** Placeholder token for a request without one. Deno's client always sends a token. */
 const NO_TOKEN = "none";
 
 export interface KvConnectOptions {
@@ -46,11 +51,13 @@ export interface KvConnectOptions {
   readonly log: Log;
   readonly answers: Answers;
   readonly requestTimeoutMs: number;
-  /** The whole body, or a rejection with a `status` below 500. */
+  /** Reads the whole body, or rejects with an error whose `status` is below 500. */
   readBody(request: Request, sizeBytesMax: number): Promise<Uint8Array>;
 }
 
-/** What a path of the door names; undefined for any other path. */
+/**
+ * Parses a KV Connect path into a database name and an action. Returns undefined for other paths.
+ */
 export function kvConnectPathOf(
   path: string,
 ): { readonly name: string; readonly action: string } | undefined {
@@ -60,7 +67,7 @@ export function kvConnectPathOf(
   return { name, action };
 }
 
-/** What all keys of the database at a path begin with; undefined if it names none. */
+/** Returns the key prefix of the database in a path, or undefined if the path has no valid name. */
 export function databaseTagOf(path: string): string | undefined {
   const named = kvConnectPathOf(path);
   return named && tagOf(named.name);
@@ -78,7 +85,7 @@ export class KvConnectRoutes {
     this.#databases = new Databases(options);
   }
 
-  /** @param service the service in the scope of the request's principal */
+  /** Handles a request. `service` must be scoped to the request's principal. */
   async handle(
     request: Request,
     service: NodeService,
@@ -96,7 +103,7 @@ export class KvConnectRoutes {
         return textResponse(status, (error as Error).message);
       }
       this.#options.log.log("error", "a request of KV Connect failed", { error: String(error) });
-      // It is unknown how far it came; 500 would be repeated.
+      // The outcome is unknown, and the client would retry a 500.
       return textResponse(409, "This node failed to handle the request; its outcome is unknown");
     }
   }
@@ -159,7 +166,9 @@ export class KvConnectRoutes {
     });
   }
 
-  /** A client of another cluster, or of before it was made anew, has to exchange metadata again: 401 makes it. */
+  /**
+   * Rejects a database ID from another cluster with 401, which makes the client refresh metadata.
+   */
   #checkHeaders(headers: Headers, database: Database): void {
     const id = headers.get("x-denokv-database-id") ?? headers.get("x-transaction-domain-id");
     if (id !== null && id !== this.#databases.idOf(database)) {
@@ -228,7 +237,7 @@ export class KvConnectRoutes {
   }
 }
 
-/** The most that ranges can hold, as far as their limits tell. */
+/** Returns an upper bound on the size of a read, based on the ranges' limits. */
 function readSizeMax(ranges: readonly Pick<ReadRange, "limit">[]): number {
   const entries = ranges.reduce((sum, { limit }) => sum + limit, 0);
   return Math.max(0, Math.min(READ_SIZE_BYTES_MAX, entries * ENTRY_SIZE_BYTES_MAX));
@@ -239,7 +248,7 @@ function supportedVersions(body: Uint8Array): unknown[] {
     const { supportedVersions } = JSON.parse(new TextDecoder().decode(body));
     if (Array.isArray(supportedVersions)) return supportedVersions;
   } catch {
-    // Refused below, like any other body without versions.
+    // Invalid JSON is rejected below, like any other body without versions.
   }
   throw new Refusal(400, 'Expected {"supportedVersions":[…]}');
 }
@@ -250,7 +259,7 @@ function textResponse(status: number, text: string): Response {
     headers: {
       "content-type": "text/plain; charset=utf-8",
       "x-content-type-options": "nosniff",
-      // The rest of the body is not read, so the connection can't be used again.
+      // The rest of the body is unread, so the connection cannot be reused.
       ...(status === 408 ? { connection: "close" } : {}),
     },
   });

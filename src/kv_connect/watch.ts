@@ -1,6 +1,9 @@
-// A watch of up to ten keys as a sequence of frames: all of them at once at first, and again after each change. The
-// partition's history only says that something changed; what is sent is read anew, when the client has taken the frame
-// before. So states in between may be skipped, a lost history costs nothing, and a slow client holds no values.
+// Level-triggered watch for KV Connect: streams the current state of up to ten keys, initially and
+// after each change.
+//
+// The partition's watch history serves only as a wakeup. The keys are read again once the client
+// has consumed the previous frame. Intermediate states may therefore be skipped, a trimmed history
+// is harmless, and no backlog builds up for a slow client.
 
 import type { EventsAnswer, Failure, NodeService } from "../node/service.ts";
 import type { LongAnswer } from "../node/answers.ts";
@@ -10,9 +13,9 @@ import type { Database } from "./database.ts";
 import type { Databases, Snapshot } from "./databases.ts";
 import { type KvEntry, SIGN_OF_LIFE, watchFrame } from "./messages.ts";
 
-/** Clients take silence for a lost connection. */
+/** Keep-alive interval. Clients treat a silent stream as a lost connection. */
 const SIGN_OF_LIFE_INTERVAL_MS = 5000;
-/** After a read or a wait that failed. */
+/** Delay after a failed read or wait. */
 const RETRY_MS = 100;
 
 export interface WatchHost {
@@ -21,7 +24,10 @@ export interface WatchHost {
   readonly clock: Clock;
 }
 
-/** The frames of one watch until its answer is over, which is told what they hold. `now` is what the keys held when it began. */
+/**
+ * Yields a watch's frames until the response ends, and reports the buffered bytes to `answer`.
+ * `now` is the initial state of the keys.
+ */
 export async function* watchFrames(
   host: WatchHost,
   database: Database,
@@ -44,7 +50,7 @@ export async function* watchFrames(
         hasChanged = true;
         bell.ring();
       });
-      now = undefined; // values are not held while the client reads
+      now = undefined; // Drop the snapshot so that it is not retained while waiting.
       if (state === sent) continue;
       sent = state;
       sentMs = clock.monotonicMs();
@@ -69,7 +75,7 @@ export async function* watchFrames(
   }
 }
 
-/** Resolves when one of the keys may have changed since the snapshot, or `signal` aborts. */
+/** Waits until a key may have changed since the snapshot, or `signal` is aborted. */
 async function nextChange(
   { service, clock }: WatchHost,
   database: Database,
@@ -91,7 +97,7 @@ async function nextChange(
   if (first?.ok === false && first.code !== "history-gone") await pause(clock);
 }
 
-/** Without a leader the stream lives on, and what changed is read as soon as it can be. */
+/** Reads the keys, retrying until it succeeds, so that the stream survives a leaderless period. */
 async function readAgain(
   { databases, clock }: WatchHost,
   database: Database,
@@ -112,7 +118,7 @@ function pause(clock: Clock): Promise<void> {
   return new Promise((resolve) => clock.setTimer(RETRY_MS, resolve));
 }
 
-/** Wakes a loop that waits for one of several things, or for a time. */
+/** Auto-reset event with a timeout, which wakes the watch loop. */
 class Bell {
   readonly #clock: Clock;
   #wasRung = false;
@@ -127,7 +133,7 @@ class Bell {
     this.#wake();
   }
 
-  /** Resolves when it was rung since the last call, or after `limitMs`. */
+  /** Waits up to `limitMs` for `ring`. Returns immediately if it has rung since the last call. */
   async rung(limitMs: number): Promise<void> {
     if (!this.#wasRung) {
       await new Promise<void>((resolve) => {

@@ -1,5 +1,5 @@
-// Clients that hold on to a node without wanting anything: a thousand idle connections, headers and bodies that never
-// end, answers that are not read, peers that never say who they are. Others must be served all the while.
+// Slowloris-style test on a real node: 1,000 idle connections, endless headers and bodies, unread
+// responses and incomplete peer handshakes must not starve a well-behaved client.
 
 import { assert, assertEquals } from "@std/assert";
 import { TestCluster } from "../support/cluster.ts";
@@ -8,14 +8,14 @@ const IDLE_CONNECTIONS = 1000;
 const SLOW_CLIENTS = 40;
 const PAIRS = 100;
 const READY_MS = 60_000;
-/** Of one request of a client that behaves, on a machine that may be busy. */
+/** Timeout for a well-behaved client's write and read, generous for a loaded machine. */
 const ANSWER_MS_MAX = 30_000;
 const RSS_BYTES_MAX = 800 * 2 ** 20;
 const LARGE_BYTES = 900_000;
 
 const encoder = new TextEncoder();
 
-/** Connections of clients that misbehave. */
+/** The connections of misbehaving clients. */
 class Mob implements Disposable {
   readonly #connections: Deno.Conn[] = [];
 
@@ -26,7 +26,7 @@ class Mob implements Disposable {
     if (text !== "") await connection.write(encoder.encode(text));
   }
 
-  /** One more byte from each; those that were cut off stay so. */
+  /** Sends one more byte on each connection, ignoring those that the node has closed. */
   async drip(): Promise<void> {
     const byte = encoder.encode("x");
     await Promise.allSettled(this.#connections.map((connection) => connection.write(byte)));
@@ -42,7 +42,7 @@ function residentBytes(pid: number): number {
   return Number(kB) * 1024;
 }
 
-/** Writes and reads as a client does that is not to blame for anything. */
+/** Writes and reads back keys as a well-behaved client. */
 async function behave(http: string, drip: () => Promise<void>): Promise<void> {
   for (let i = 0; i < PAIRS; i++) {
     const url = `http://${http}/key/good-${i}`;

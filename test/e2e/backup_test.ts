@@ -1,5 +1,5 @@
-// Backup and restore on real processes: three nodes and four partitions, written to all the while, into one
-// node with eight. Both commands are killed in the middle, and go on.
+// End-to-end backup of three nodes with four partitions under writes, restored into one node with
+// eight partitions. Both commands are killed partway and resumed.
 
 import { assert, assertEquals } from "@std/assert";
 import { sleep, until } from "../../scripts/support/wait.ts";
@@ -32,7 +32,7 @@ async function load(node: TestNode): Promise<void> {
   }
 }
 
-/** Writes, replaces and removes keys until it is stopped. */
+/** Background load of puts, deletes and cross-partition transfers. */
 class Writer {
   #stopping = false;
   readonly #done: Promise<void>;
@@ -70,7 +70,7 @@ class Writer {
   }
 }
 
-/** Runs a command in a process of its own, which is killed once `isTime`. Whether it was still running. */
+/** Runs a CLI process and kills it once `isTime` is true. Returns false if it succeeded first. */
 async function killed(args: readonly string[], isTime: () => boolean): Promise<boolean> {
   const child = new Deno.Command(Deno.execPath(), {
     args: ["run", "--quiet", "--no-prompt", "--config", CONFIG, "-A", CLI, ...args],
@@ -84,7 +84,7 @@ async function killed(args: readonly string[], isTime: () => boolean): Promise<b
   try {
     child.kill("SIGKILL");
   } catch {
-    // It had ended just now.
+    // The process has already exited.
   }
   return !(await child.status).success;
 }
@@ -143,7 +143,7 @@ Deno.test("a backup under writes, killed and gone on with, fills a cluster of an
     assertEquals(partitions.length, 4);
     assert(content.lasting.count > KEYS / 2 && content.expiring.count > 0);
     assertEquals((await run(["restore", file, ...into])).code, 4, "it holds keys now");
-    // At rest, a copy's index and state hash are those of any replica.
+    // Without writes, a dump's state hash equals that of any replica at the same index.
     const quiet = `${folder}/b.kvb`;
     assertEquals((await run(["backup", quiet, ...from])).code, 0);
     const { partitions: copies } = JSON.parse((await run(["verify", quiet, "-o", "json"])).out);

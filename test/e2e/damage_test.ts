@@ -1,5 +1,6 @@
-// A node whose disk rotted while it was stopped, on real processes (RULES 2, 4): it says so, never votes
-// under that replicaId again, and is replaced; a damaged snapshot alone is fetched anew.
+// Tests recovery from on-disk corruption with real processes. A replica with a corrupt log reports
+// it, never votes again under its replica ID, and is replaced. A corrupt snapshot is fetched again
+// (invariants: torn-tail-or-corrupt, damaged-replica-never-votes).
 
 import { assert, assertEquals } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
@@ -18,7 +19,7 @@ async function fill(nodes: readonly TestNode[], from: number, to: number): Promi
   }
 }
 
-/** Flips one byte. */
+/** Corrupts the byte at `offset`. */
 function flip(path: string, offset: number): void {
   using file = Deno.openSync(path, { read: true, write: true });
   const byte = new Uint8Array(1);
@@ -29,7 +30,7 @@ function flip(path: string, offset: number): void {
   file.writeSync(byte);
 }
 
-/** Offset of a text in a file. */
+/** Returns the offset of a string in a file, or -1. */
 function find(path: string, text: string): number {
   const bytes = Deno.readFileSync(path);
   const wanted = new TextEncoder().encode(text);
@@ -39,7 +40,7 @@ function find(path: string, text: string): number {
   return -1;
 }
 
-/** A graceful stop refreshes the durable mark: everything before it is proven durable. */
+/** Stops a node gracefully, which advances the durable mark past all its records. */
 async function stop(node: TestNode): Promise<void> {
   const child = node.process!;
   child.kill("SIGTERM");
@@ -47,7 +48,7 @@ async function stop(node: TestNode): Promise<void> {
   node.process = undefined;
 }
 
-/** Damages the record of `value` in a stopped node's log. */
+/** Corrupts the WAL record that contains `value` on a stopped node. */
 function rot(node: TestNode, value: string): void {
   const segments = [...Deno.readDirSync(`${node.dataDir}/wal`)].map(({ name }) => name)
     .filter((name) => name.endsWith(".wal")).sort();
@@ -57,7 +58,7 @@ function rot(node: TestNode, value: string): void {
   flip(hit.path, hit.offset);
 }
 
-/** Log lines come through a pipe, so they may be a moment late. */
+/** Waits for a log line. Logs pass through a pipe, so they can arrive late. */
 function logSays(node: TestNode, pattern: RegExp): Promise<boolean> {
   return until(
     `${node.name} logs ${pattern}`,
@@ -71,7 +72,7 @@ async function stale(node: TestNode, key: string): Promise<string> {
     const response = await fetch(`http://${node.http}/key/${key}?raw&consistency=stale`);
     return await response.text();
   } catch {
-    return ""; // it is still starting
+    return ""; // The node is still starting.
   }
 }
 
@@ -138,7 +139,7 @@ Deno.test("a node with a rotten snapshot fetches another one", async () => {
   });
   await cluster.ready();
   const [, , damaged] = cluster.nodes;
-  // Random: what compresses would hardly fill the log.
+  // Use random data, because compressible values would barely grow the log.
   const value = crypto.getRandomValues(new Uint8Array(50_000)).toHex();
   const snapshots = () => {
     try {
@@ -150,7 +151,8 @@ Deno.test("a node with a rotten snapshot fetches another one", async () => {
   };
   let written = 0;
   const seen = new Set<string>();
-  // An older file goes when the log's record of the newer one is durable: from then on a start needs one.
+  // An old snapshot is deleted only once the WAL durably refers to the new one. After that, startup
+  // requires a snapshot.
   await until("a snapshot replaced another one", 60_000, async () => {
     const response = await fetch(`http://${damaged.http}/key/k${written++}`, {
       method: "PUT",

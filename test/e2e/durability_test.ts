@@ -1,5 +1,5 @@
-// All nodes killed at once under load, restarted, and every answer held against what is there. The
-// benchmark runs more rounds of the same program.
+// Runs three rounds of the durability benchmark, which kills all nodes simultaneously under load,
+// restarts them, and checks every response against the recovered data.
 
 import { assertEquals } from "@std/assert";
 

@@ -1,4 +1,5 @@
-// Members that lose their data, come and go, on real processes (RULES 7, 9, 10).
+// Tests wiping, adding, removing and draining members with real processes (invariants:
+// ids-never-reused, conf-change-on-apply, map-is-desired-state).
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
@@ -17,7 +18,7 @@ async function get(node: TestNode, key: string): Promise<string> {
   return await response.text();
 }
 
-/** The data partition's voters by node name, once the cluster, seen from `node`, has settled. */
+/** Waits until partition 1 has `count` voters and no learners, and returns their node names. */
 function settledVoters(node: TestNode, count: number): Promise<string[]> {
   return until(`partition 1 has ${count} voters`, MOVE_TIMEOUT_MS, async () => {
     const view = await clusterView(node.http);
@@ -58,7 +59,7 @@ Deno.test("a node joins a running cluster, another is removed, and no write is l
     const view = await clusterView(stays.http);
     return view?.members.some(({ name }) => name === "n4");
   });
-  // Refused with a reason while the new member is not yet heard from.
+  // The removal is rejected with 409 until the new member is known to be alive.
   await until("the removal is taken", MOVE_TIMEOUT_MS, async () => {
     const response = await fetch(`http://${stays.http}/cluster/members`, {
       method: "POST",

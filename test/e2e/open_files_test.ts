@@ -1,4 +1,4 @@
-// A node whose clients hold as many connections as the process may have files open: it refuses more and lives on.
+// Tests that a real node survives when client connections exhaust its file descriptor limit.
 
 import { assert, assertEquals } from "@std/assert";
 import { freePorts } from "../../scripts/support/ports.ts";
@@ -7,7 +7,7 @@ import { isReady } from "../support/cluster.ts";
 
 const MAIN = new URL("../../src/main.ts", import.meta.url).pathname;
 const CONFIG = new URL("../../deno.json", import.meta.url).pathname;
-/** A node alone has some 30 files open, and keeps 32 back. */
+/** Descriptor limit for the node, which uses about 30 when idle and reserves 32 more. */
 const OPEN_FILES_MAX = 100;
 
 Deno.test("a node out of file handles refuses connections, serves those it has, and goes on", async () => {

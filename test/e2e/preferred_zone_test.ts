@@ -1,4 +1,4 @@
-// A partition's leader goes to the zone that an operator prefers, and reads there are local (real processes).
+// Tests that leadership moves to a partition's preferred zone, with real processes.
 
 import { assertEquals } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";

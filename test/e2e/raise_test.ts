@@ -1,6 +1,7 @@
-// From the first release to this program, on real processes and under writes: before the feature level is raised a
-// node may go back; when it is, no write is lost and the release's clients go on with their cursors and entity tags;
-// from then on the old program refuses the data by name.
+// Rolling upgrade from the first release under writes, followed by a feature level raise.
+//
+// Before the raise, a node can be downgraded. The raise loses no writes, and the old SDK's cursors
+// and ETags keep working. Afterwards the old version rejects the data directory.
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { NEWEST_LEVEL } from "../../src/base/levels.ts";
@@ -9,10 +10,10 @@ import { clusterView, TestCluster, type TestNode } from "../support/cluster.ts";
 import { commitNamed, layOut } from "../support/earlier_version.ts";
 
 const PATIENCE_MS = 60_000;
-/** The first release. */
+/** Commit of the first release. */
 const RELEASE = "711650c656";
 
-/** Writes a key, and tells what to follow it by. */
+/** Writes a key and returns its ETag, a scan cursor and a watch cursor. */
 async function placesAfter({ http }: TestNode, key: string) {
   await (await fetch(`http://${http}/key/${key}`, { method: "PUT", body: "first" })).body?.cancel();
   const got = await fetch(`http://${http}/key/${key}`);
@@ -37,7 +38,7 @@ Deno.test({
       const written = new Map<string, string>();
       let stopped = false;
       let acknowledged = 0;
-      /** A key again and again through any node that answers; only what was acknowledged counts. */
+      /** Writes continuously, retrying on other nodes, and records each acknowledged value. */
       const write = async (writer: number) => {
         for (let i = 0; !stopped; i++) {
           const node = cluster.nodes[i % 3];
@@ -99,7 +100,7 @@ Deno.test({
       });
       const before = acknowledged;
       await until("writes go on", PATIENCE_MS, () => Promise.resolve(acknowledged > before + 50));
-      // What the release gave is taken, and its client takes what is given now.
+      // Old cursors and ETags are still accepted, and the old SDK accepts the new ones.
       const list = await fetch(`http://${n2.http}/keys?limit=1&cursor=${old.cursor}`);
       assertEquals([list.status, (await list.json()).keys.length], [200, 1]);
       const second = await fetch(`http://${n2.http}/key/followed`, {

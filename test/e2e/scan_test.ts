@@ -1,5 +1,4 @@
-// Scans over partitions that no node holds all of, on real processes: the same from every node, and a cursor
-// that outlives the death of a node.
+// Tests scans with real processes, in a cluster where partitions are spread over four nodes.
 
 import { assertEquals } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
@@ -23,7 +22,7 @@ interface Hash {
   readonly hash: string;
 }
 
-/** Every replica of every data partition has the same hash at the same index. */
+/** Waits until each partition's replicas are at the same index, and compares their hashes. */
 async function replicasAgree(nodes: readonly TestNode[]): Promise<void> {
   await until("equal hashes at equal indexes", 20_000, async () => {
     const answers = await Promise.all(nodes.map(async ({ http }) => {
@@ -34,7 +33,7 @@ async function replicasAgree(nodes: readonly TestNode[]): Promise<void> {
     assertEquals(hashes.length, 12);
     for (const { partition, applied, hash } of hashes) {
       const same = hashes.filter((one) => one.partition === partition);
-      if (same.some((one) => one.applied !== applied)) return false; // not at rest yet
+      if (same.some((one) => one.applied !== applied)) return false; // The replicas have not converged yet.
       assertEquals(same.map((one) => one.hash), [hash, hash, hash]);
     }
     return true;

@@ -1,4 +1,4 @@
-// How nodes stop and why they don't start: graceful stop under clients, exit codes with one clear line.
+// Tests graceful shutdown under load, and the messages and exit codes of startup failures.
 
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
@@ -25,7 +25,7 @@ Deno.test("a node asked to stop answers what is in flight, hands over and exits 
         if (response.ok || response.status === 503) answered++;
         else wrong.push(`${response.status}`);
       } catch {
-        return; // no connection any more: the node is gone
+        return; // The connection failed because the node has stopped.
       }
     }
   };

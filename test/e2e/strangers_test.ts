@@ -1,4 +1,4 @@
-// A node that does not know the cluster's secret, on real processes: refused and told why, and no other node notices.
+// Tests peer authentication with real processes: a node with the wrong secret cannot join.
 
 import { assert, assertEquals } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";

@@ -1,4 +1,4 @@
-// OpenTelemetry is Deno's own: a node that is started with its variables sends a span for each request.
+// Tests that a node exports request spans through Deno's built-in OpenTelemetry support.
 
 import { assertMatch } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";

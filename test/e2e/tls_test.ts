@@ -1,5 +1,5 @@
-// TLS on real processes: the API and the peer links with certificates, who is refused, and certificates and
-// tokens replaced while the node runs.
+// Tests TLS on the API and peer links with real processes, including untrusted peers and live
+// rotation of certificates and tokens.
 
 import { assert, assertEquals } from "@std/assert";
 import { freePorts } from "../../scripts/support/ports.ts";
@@ -15,7 +15,7 @@ async function openssl(...args: string[]): Promise<void> {
   if (!success) throw new Error(new TextDecoder().decode(stderr));
 }
 
-/** A CA and certificates for 127.0.0.1, in a folder of their own. */
+/** A temporary CA that issues certificates for 127.0.0.1. */
 class Certificates {
   readonly dir: string;
   readonly ca: string;
@@ -35,7 +35,7 @@ class Certificates {
     return made;
   }
 
-  /** `days` may be negative: a certificate that has expired. */
+  /** Issues a certificate and returns its path prefix. Negative `days` make it expired. */
   async issue(name: string, days = 30, uses = "serverAuth,clientAuth"): Promise<string> {
     const path = `${this.dir}/${name}`;
     const end = new Date(Date.now() + days * 86_400_000);
@@ -61,7 +61,7 @@ class Certificates {
   }
 }
 
-/** Without keeping connections: each request shakes hands anew. */
+/** Sends a request on a new connection, so that each call performs a handshake. */
 async function get(url: string, ca: string, init: RequestInit = {}): Promise<Response> {
   using client = Deno.createHttpClient({ caCerts: [Deno.readTextFileSync(ca)] });
   const response = await fetch(url, { ...init, client });
@@ -106,7 +106,7 @@ Deno.test({
     await until("a write", 10_000, async () => await status(first, "/key/a", "PUT", "1") < 300);
     assertEquals(await status("wrong"), 401);
 
-    // The image's own check speaks to a node with certificates, too.
+    // The Docker image's health check must also work with TLS.
     const dockerfile = new URL("../../scripts/deploy/Dockerfile", import.meta.url);
     const check = /^HEALTHCHECK .*? CMD (.*)$/m.exec(Deno.readTextFileSync(dockerfile))![1];
     const folder = new URL("../../scripts/deploy", import.meta.url).pathname;
@@ -115,7 +115,7 @@ Deno.test({
     const healthy = await new Deno.Command(Deno.execPath(), { args }).output();
     assertEquals(healthy.code, 0, new TextDecoder().decode(healthy.stderr));
 
-    // The command line finds its way over TLS too: to the leaders and, for a backup, to each node.
+    // The CLI must reach leaders over TLS and, for a backup, every node.
     const kv = async (...args: string[]) => {
       const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
         args: ["run", "--quiet", "-A", "src/cli/main.ts", "-e", `https://${http}`, ...args],
@@ -136,7 +136,8 @@ Deno.test({
 
     const serialBefore = await serial(http);
     const renewed = await certificates.issue("renewed");
-    // Two files are not replaced at the same moment; a node must not go down over it.
+    // The key and certificate files are not replaced atomically. The node must survive the
+    // mismatch.
     Deno.copyFileSync(`${renewed}.key`, `${node}.key`);
     await until("a key of another certificate is refused", 10_000, () => {
       return Deno.readTextFileSync(logFile).includes("the certificates can't be used");
@@ -144,7 +145,7 @@ Deno.test({
     assertEquals(await status(second), 200);
     assertEquals([await serial(http), await serial(peer, renewed)], [serialBefore, serialBefore]);
     Deno.copyFileSync(`${renewed}.pem`, `${node}.pem`);
-    // For some milliseconds, while the listeners change over, there is none to show.
+    // For a few milliseconds, while the listeners are replaced, no certificate is served.
     const isNew = (found: string) => found !== "" && found !== serialBefore;
     await until("the new certificate", 10_000, async () => isNew(await serial(http)));
     assertEquals(await status(second), 200);
@@ -169,7 +170,7 @@ Deno.test({
   },
 });
 
-/** Serial number of the certificate that an address shows. */
+/** Returns the serial number of the certificate served at an address. */
 async function serial(address: string, certificate?: string): Promise<string> {
   const own = certificate === undefined ? "" : ` -cert ${certificate}.pem -key ${certificate}.key`;
   const { stdout } = await new Deno.Command("sh", {
@@ -182,7 +183,7 @@ async function serial(address: string, certificate?: string): Promise<string> {
   return new TextDecoder().decode(stdout).trim();
 }
 
-/** Shakes hands with a certificate that the node should not trust. */
+/** Attempts a handshake with a client certificate that the node should not trust. */
 async function dialWith(address: string, certificate: string): Promise<void> {
   await new Deno.Command("sh", {
     args: [
@@ -205,7 +206,7 @@ Deno.test("a node serves other machines only with tokens and a peer secret, or w
   await refused("--secret-file", "--peer", `0.0.0.0:${ports[0]}`);
   await refused("--token-file", "--http", `0.0.0.0:${ports[1]}`);
   await refused("--token-file", "--http", `[::]:${ports[1]}`);
-  // Asking for it is not enough: what was given must be usable.
+  // Passing the flag is not enough: the file must be valid.
   const empty = `${cluster.dir}/empty`;
   Deno.writeTextFileSync(empty, "");
   await refused("JSON", "--http", `0.0.0.0:${ports[1]}`, "--token-file", empty);

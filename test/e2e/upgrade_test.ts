@@ -1,6 +1,5 @@
-// A rolling upgrade on real processes: a cluster of the latest release becomes one of this version node by
-// node, one goes back and comes again, and one loses its data meanwhile. Clients see no error, nothing is lost or done
-// twice, and replicas of both versions are in the same state.
+// Rolling upgrades and rollbacks between an earlier version and this one, with real processes and
+// wiped nodes. No write may be lost or applied twice, and replicas must not diverge.
 
 import { assert, assertEquals } from "@std/assert";
 import { Redis } from "ioredis";
@@ -14,14 +13,14 @@ const PATIENCE_MS = 60_000;
 const PARTITIONS = 3;
 const COUNTERS = 6;
 const PAUSE_MS = 20;
-/** So that there are snapshots, and a node that has lost its data needs them. */
+/** A low snapshot threshold, so that a wiped node must recover from a snapshot. */
 const SNAPSHOT_LOG_BYTES = 1024 * 1024;
 
 const commit = earlierCommit();
-// No program to install would help: it is a skip wherever the tests run.
+// Installing software cannot provide the history, so this is always a skip and never a failure.
 if (commit === undefined) console.log("skipped: no earlier version in the history of this copy");
 
-/** One of each kind of value, and more than a log holds without a snapshot. */
+/** Writes each kind of value, and enough data to trigger snapshots. */
 async function seed(kv: Kv): Promise<Map<string, unknown>> {
   const values = new Map<string, unknown>([
     ["text", "plain"],
@@ -30,7 +29,7 @@ async function seed(kv: Kv): Promise<Map<string, unknown>> {
     ["long", "compressible ".repeat(20_000)],
   ]);
   for (let i = 0; i < 40; i++) {
-    const noise = crypto.getRandomValues(new Uint8Array(65_000)); // no codec makes it shorter
+    const noise = crypto.getRandomValues(new Uint8Array(65_000)); // Incompressible data.
     values.set(`noise-${i}`, noise);
   }
   for (const [key, value] of values) await kv.set(key, value);
@@ -39,7 +38,7 @@ async function seed(kv: Kv): Promise<Map<string, unknown>> {
   return values;
 }
 
-/** Counts up keys of its own until `stopped`; returns how often each. */
+/** Increments counters by compare-and-swap until `stopped`, and returns their values. */
 async function count(kv: Kv, stopped: () => boolean): Promise<number[]> {
   return await Promise.all(Array.from({ length: COUNTERS }, async (_, i) => {
     let counted = 0;
@@ -55,7 +54,7 @@ async function count(kv: Kv, stopped: () => boolean): Promise<number[]> {
   }));
 }
 
-/** The same write under the same key, whichever node answers: done once, and remembered by all. */
+/** Sends a write with a fixed idempotency key, which every node must deduplicate. */
 async function putOnce(node: TestNode): Promise<{ revision: number; replayed: boolean }> {
   const response = await fetch(`http://${node.http}/key/once`, {
     method: "PUT",
@@ -71,7 +70,7 @@ interface Hashes {
   readonly partitions: readonly { partition: number; applied: number; hash: string }[];
 }
 
-/** Waits until all replicas of each partition have told their hashes at one index, and compares them. */
+/** Waits until each partition's replicas report hashes at the same index, and compares them. */
 async function compareStates(nodes: readonly TestNode[]): Promise<void> {
   const compared = new Set<number>();
   await until("all replicas tell a hash at one index", PATIENCE_MS, async () => {
@@ -119,7 +118,7 @@ Deno.test({
           }
         }
       };
-      /** Under writes; then, with none, every replica is compared. */
+      /** Replaces a node under writes, then stops the writes and compares all replicas. */
       const replace = async (node: TestNode, checkout: string | undefined, wipe = false) => {
         let stopped = false;
         const counting = count(kv, () => stopped).finally(() => stopped = true);
@@ -142,9 +141,9 @@ Deno.test({
 
       const [n1, n2, n3] = cluster.nodes;
       await look();
-      await replace(n1, undefined, true); // its new state comes from leaders of the earlier version
+      await replace(n1, undefined, true); // Recovers from leaders of the earlier version.
       await replace(n2, undefined);
-      await replace(n3, dir, true); // and here the other way round
+      await replace(n3, dir, true); // The earlier version recovers from the new one.
       await replace(n2, dir);
       await replace(n2, undefined);
       await replace(n3, undefined);
@@ -157,7 +156,7 @@ Deno.test({
 /** Counters that every transaction increments together. */
 const LEDGER = Array.from({ length: 8 }, (_, i) => `ledger-${i}`);
 
-/** Cross-partition `WATCH`, `MULTI` and `EXEC` through every node, and what became of them. */
+/** Runs cross-partition `WATCH`, `MULTI` and `EXEC` through every node and counts the outcomes. */
 class RedisLoad {
   /** Transactions that committed, by node. */
   readonly committed = new Map<TestNode, number>();
@@ -172,7 +171,7 @@ class RedisLoad {
     return this.committed.values().reduce((sum, count) => sum + count, 0);
   }
 
-  /** Runs `change` under load, and goes on until every node has committed more transactions. */
+  /** Runs `change` under load, and continues until every node has committed more transactions. */
   async during(change: () => Promise<unknown>): Promise<void> {
     this.#isStopped = false;
     const all = Promise.all(this.nodes.map((node) => this.#work(node)));
@@ -289,7 +288,7 @@ function raiseLevel(nodes: readonly TestNode[]): Promise<unknown> {
   });
 }
 
-/** Every partition has three voters again and nothing moves. */
+/** Waits until every partition has three voters and no move is in progress. */
 function settled(cluster: TestCluster): Promise<unknown> {
   return until("every partition has its replicas", PATIENCE_MS, async () => {
     const views = await Promise.all(cluster.nodes.map(({ http }) => clusterView(http)));

@@ -1,5 +1,5 @@
-// Watches on real processes: partitions that the asked node does not hold, the death of a leader, a graceful
-// stop, and going on at another node; no change is lost, none is seen twice.
+// Tests exactly-once, ordered watch delivery with real processes, across remote partitions, a
+// graceful stop, a crash and resumption on other nodes.
 
 import { assert, assertEquals } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
@@ -16,7 +16,7 @@ async function open(node: TestNode, lastId: string): Promise<EventStream | undef
   return undefined;
 }
 
-/** Follows a prefix across nodes until `stop`, and keeps what it saw in order. */
+/** Watches a prefix until `stop`, resuming on other nodes, and records the events in order. */
 class Follower {
   readonly seen: string[] = [];
   bye = false;
@@ -52,7 +52,7 @@ class Follower {
           if (event.event === "bye") this.bye = true;
         }
       } catch {
-        // The connection broke: on to the next node, after the last id.
+        // The connection broke, so resume on the next node after the last event ID.
       }
     }
   }
@@ -91,7 +91,7 @@ Deno.test("a watch sees every change once and in order, through kills, stops and
   };
   for (let i = 0; i < 100; i++) await put(i);
   const [stopped, killed] = cluster.nodes;
-  // The follower began at the first node: that one says bye.
+  // The watch started on the first node, so stopping that node must send `bye`.
   gone.add(stopped);
   const status = stopped.process!.status;
   stopped.process!.kill("SIGTERM");

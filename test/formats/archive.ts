@@ -1,5 +1,5 @@
-// A folder as one small file: how recorded data directories are kept. Trailing zeros, of which preallocated
-// logs are full, are not stored.
+// Minimal archive format for recorded data directories. It omits trailing zeros, which make up most
+// of a preallocated WAL segment.
 
 import { zstdCompressSync, zstdDecompressSync } from "node:zlib";
 import { BytesReader, BytesWriter } from "../../src/base/codec.ts";
@@ -14,7 +14,10 @@ function* filesOf(folder: string, prefix = ""): Generator<string> {
   }
 }
 
-/** The folder's files, for each: u16 path length, path | size u32 | u32 stored length, bytes; as a zstd frame. */
+/**
+ * Packs a directory into one zstd frame. Each file is encoded as: u16 path length, path | size u32
+ * | u32 stored length, bytes.
+ */
 export function packFolder(folder: string): Uint8Array<ArrayBuffer> {
   const writer = new BytesWriter(1024 * 1024);
   for (const path of filesOf(folder)) {
@@ -27,7 +30,7 @@ export function packFolder(folder: string): Uint8Array<ArrayBuffer> {
   return new Uint8Array(zstdCompressSync(writer.take()));
 }
 
-/** Inverse of {@linkcode packFolder}; creates `folder`. */
+/** Reverses {@linkcode packFolder}, creating `folder`. */
 export function unpackFolder(archive: Uint8Array, folder: string): void {
   const reader = new BytesReader(new Uint8Array(zstdDecompressSync(archive)));
   while (reader.remaining > 0) {

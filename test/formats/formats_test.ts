@@ -1,5 +1,5 @@
-// What earlier format versions left on disk is read: a node's data directory and a backup of it, as recorded by
-// record.ts. A later version keeps these fixtures and adds its own; it must never change them.
+// Backward compatibility tests against data directories and backups that `record.ts` recorded with
+// earlier format versions. New versions add fixtures and must never change existing ones.
 
 import { assertEquals } from "@std/assert";
 import { createHash } from "node:crypto";
@@ -52,7 +52,7 @@ for (const version of versions) {
         fetch(`http://${node.http}/key/${key}`, { method: "PUT", headers, body });
       const fresh = await put({}, "text", "new");
       assertEquals([fresh.status, typeof (await fresh.json()).revision], [200, "number"]);
-      // A second start reads what the first one wrote after it.
+      // A restart must read the new write as well as the recorded data.
       await cluster.kill(node);
       cluster.spawn(node);
       await cluster.ready(60_000);
@@ -67,7 +67,7 @@ for (const version of versions) {
   Deno.test(`a backup of ${version} is read and restored`, async () => {
     const dir = Deno.makeTempDirSync({ prefix: "pontoon-formats-" });
     try {
-      // Restoring leaves its state beside the file.
+      // Work on a copy, because a restore writes its checkpoint next to the file.
       const file = `${dir}/backup.kvb`;
       Deno.copyFileSync(new URL(`${version}/backup.kvb`, ROOT), file);
       const verified = await run(["verify", file, "--at", "copy", "-o", "json"]);

@@ -1,4 +1,5 @@
-// A log of feature levels 16 to 18 and its image replay as they did when record_owners.ts ran.
+// Tests that the log and snapshot recorded by `record_owners.ts` (feature levels 16 to 18) still
+// replay identically.
 
 import { assertEquals } from "@std/assert";
 import { replayRecordedLog } from "./recorded_log.ts";

@@ -1,5 +1,5 @@
-// Records what a node of the present format version leaves on disk, and a backup of it, as fixtures that later
-// versions must read. Run once for a new version, which is named by its feature level (src/base/levels.ts):
+// Records a data directory and a backup in the current format, as fixtures that later versions must
+// read. Run it once per new format, named after its feature level (`src/base/levels.ts`):
 //
 //   deno run -A test/formats/record.ts test/formats/v13
 
@@ -32,7 +32,7 @@ async function post(
   return await response.json();
 }
 
-/** Structures with items beside their records. */
+/** Writes one large collection each of type hash, list, set and sorted set. */
 async function fillLong(node: TestNode, tag: string): Promise<void> {
   const numbers = Array.from({ length: 200 }, (_, i) => i);
   const text = "item ".repeat(9);
@@ -63,9 +63,9 @@ async function vetoSpread(node: TestNode, tag: string, puts: readonly unknown[])
   if (code !== "not-a-number") throw new Error(`Cannot record a veto: the response is ${code}`);
 }
 
-/** Something of every kind that a log, a snapshot or a backup may hold. */
+/** Writes every kind of data that a log, snapshot or backup can hold at feature level 1. */
 async function fill(node: TestNode): Promise<void> {
-  // More than is kept in a log before a snapshot, so that there is one of each partition.
+  // Exceed the snapshot threshold, so that every partition has a snapshot.
   for (let i = 0; i < 900; i++) await put(node, `many-${i % 10}`, `value ${i % 10} `.repeat(450));
   await put(node, "text", "grüße", { "content-type": "text/plain; charset=utf-8" });
   await put(node, "json", ' {"n": 1.0} ', { "content-type": "application/json" });
@@ -86,9 +86,9 @@ async function fill(node: TestNode): Promise<void> {
   });
 }
 
-/** What came with the feature levels after the first. `tag` makes the keys, so that it can be done twice. */
+/** Exercises the features of later levels. `tag` makes the keys unique per call. */
 async function fillLater(node: TestNode, tag: string): Promise<void> {
-  // Requests at the same time share an entry.
+  // Concurrent writes are batched into one log entry.
   await Promise.all(
     Array.from({ length: 40 }, (_, i) => put(node, `${tag}-shared-${i}`, `together ${i}`)),
   );
@@ -109,7 +109,7 @@ async function fillLater(node: TestNode, tag: string): Promise<void> {
     { op: "delete", key: key("none"), previous: true },
   ];
   const document = { if: [{ prefix: key("x"), exists: false }], then: computed };
-  // Their outcomes are remembered, by a key and in a session.
+  // Cache one result under an idempotency key and another under a session.
   await post(node, "/txn", { ...document, onFailure: "continue" }, {
     "idempotency-key": `${tag}-txn`,
   });
@@ -122,7 +122,7 @@ async function fillLater(node: TestNode, tag: string): Promise<void> {
   });
   await post(node, "/lock", { name: tag, ttl: FAR_SECONDS });
   for (let i = 0; i < 20; i++) await put(node, `${tag}-old-${i}`, "to be cleared");
-  // Over both partitions.
+  // A cross-partition transaction.
   const spread = Array.from(
     { length: 8 },
     (_, i) => ({ op: "put", key: `${tag}-${i}`, value: "1" }),
@@ -158,7 +158,7 @@ await until("every partition has a snapshot", 30_000, async () => {
   const data = view.partitions.filter(({ partition }: { partition: number }) => partition > 0);
   return data.every(({ snapshotBytes }: { snapshotBytes: number }) => snapshotBytes > 0);
 });
-// Behind the snapshots, so that the logs matter too.
+// Write after the snapshots, so that recovery must also replay the logs.
 for (let i = 0; i < 10; i++) await put(node, `late-${i}`, `late ${i}`);
 await fillLater(node, "b");
 const keys = await (await fetch(`http://${node.http}/keys?limit=1000`)).json();

@@ -1,5 +1,5 @@
-// Records a partition's log that rises from feature level 16 to 18, with the same requests at each
-// level, as a fixture for owners_test.ts. It was run once:
+// Records the fixture for `owners_test.ts`: a partition log that goes from feature level 16 to 18
+// and repeats the same requests at each level. It was run once:
 //
 //   deno run -A test/formats/record_owners.ts > test/formats/owners_v18.jsonl
 
@@ -51,6 +51,6 @@ round(2);
 apply({ kind: "level", level: Level.Owners });
 round(3);
 print({ image: imageOf(driver.store).map(hex) });
-// Retries of requests from before and after owners.
+// Retry requests from before and after the `Owners` level.
 round(2);
 round(3);

@@ -1,5 +1,5 @@
-// Records a partition's log of two-phase commits, with an image taken while parts are prepared, as
-// a fixture for votes_test.ts. Run it once for each feature level that changes these forms:
+// Records the fixture for `votes_test.ts`: a partition log of two-phase commits, with a snapshot
+// taken while transactions are prepared. Run it once per feature level that changes these formats:
 //
 //   deno run -A test/formats/record_votes.ts > test/formats/votes_v16.jsonl
 

@@ -7,7 +7,7 @@ import { loaded } from "../store/support.ts";
 
 const bytesOf = (hex) => new Uint8Array(Buffer.from(hex, "hex"));
 
-/** Returns two stores: one that applied the whole log, and one that started from its image. */
+/** Returns two stores: one that applied the whole log, and one that started from its snapshot. */
 export function replayRecordedLog(file: string): Store[] {
   const text = Deno.readTextFileSync(new URL(file, import.meta.url));
   const [{ level }, ...lines] = text.trim().split("\n").map((line) => JSON.parse(line));

@@ -1,5 +1,5 @@
-// Logs and images of two-phase commits replay as they did when record_votes.ts recorded them. The
-// fixture of level 15 comes from release 02ef80b, and contains a commit that did not apply.
+// Tests that the two-phase commit logs and snapshots recorded by `record_votes.ts` still replay
+// identically. The level 15 fixture is from release 02ef80b and has a commit that did not apply.
 
 import { assertEquals } from "@std/assert";
 import { replayRecordedLog } from "./recorded_log.ts";

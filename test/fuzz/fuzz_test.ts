@@ -1,5 +1,5 @@
-// A short run of every surface that needs no process, and of a real node, from a seed that differs each time;
-// and what was found once, which must not come back. `deno task fuzz` runs for longer.
+// Briefly fuzzes every in-process surface with a random seed, and replays the regression corpus.
+// `deno task fuzz` runs longer campaigns.
 
 import { assertEquals } from "@std/assert";
 import { SeededRandom } from "../sim/random.ts";
@@ -8,7 +8,7 @@ import { record } from "./recording.ts";
 import { inputOf, judge } from "./surface.ts";
 import { surfacesOf } from "./surfaces.ts";
 
-/** Of each surface; it has run for long enough after the time below, too. */
+/** Limits per surface. A run stops at whichever is reached first. */
 const CASES_MAX = 2000;
 const MS_MAX = 500;
 const CORPUS = new URL("corpus/", import.meta.url);

@@ -1,5 +1,5 @@
-// The HTTP API without a socket: requests put together from what is valid, what is nearly valid and what is noise, at
-// the real app over the real store. No answer may be an internal error, and after each the store still serves others.
+// Fuzz target for the HTTP API, run in-process on the real app and store. It builds requests from
+// valid and mutated parts. No response may be a 500, and a canary write must succeed after each.
 
 import { Api, rawRequest } from "../http/harness.ts";
 import type { SeededRandom } from "../sim/random.ts";
@@ -68,28 +68,28 @@ const BODIES = [
   '{"operations":[{"op":"get","key":"long-1"},{"op":"get","key":"long-2"},{"op":"get","key":"long-3"}]}',
   '{"then":[{"op":"get","key":"long-1"}]}',
 ];
-/** What every long answer has waiting for its client. */
+/** Large values that are preloaded so that responses can be large. */
 const LONG_VALUES = 4;
 const LONG_VALUE_BYTES = 300_000;
-/** Of a stream, that is, before its client goes away. */
+/** Number of chunks that a client reads from a stream before disconnecting. */
 const CHUNKS_READ_MAX = 20;
-/** A node has let go by then what nobody reads. */
+/** Time by which the node must have dropped an unread response. */
 const LET_GO_MS = 35_000;
-/** How a client leaves in the middle of its answer: it hangs up, dies, or is there and reads nothing more. */
+/** Ways to abandon a response: cancel the body, abort the request, or stop reading. */
 const WAYS = ["cancels", "aborts", "stops"] as const;
 
 interface RequestParts {
   readonly method: string;
   readonly target: string;
   readonly headers: readonly (readonly [string, string])[];
-  /** One character a byte; absent: none. */
+  /** The body, one character per byte, if there is one. */
   readonly body?: string;
   readonly leaves?: Leaving;
 }
 
 interface Leaving {
   readonly way: typeof WAYS[number];
-  /** What it reads before; 0: it does not even wait for the answer's head. */
+  /** Number of chunks read first. With 0, an aborting client does not wait for the headers. */
   readonly chunks: number;
 }
 
@@ -102,7 +102,7 @@ function pick<T>(list: readonly T[], random: SeededRandom): T {
   return list[random.int(list.length)];
 }
 
-/** Changed with a certain probability. */
+/** Mutates the text with probability `chance`. */
 function perhaps(text: string, random: SeededRandom, chance: number): string {
   return random.chance(chance) ? latin1(mutated(encoder.encode(text), random)) : text;
 }
@@ -130,7 +130,7 @@ export function httpSurface(): Surface {
     corpus: [],
     input: requestFrom,
     take: async (input) => {
-      // What a long run writes is not what is tested here.
+      // Reset the store periodically, so that data does not accumulate in a long run.
       if (taken++ % 5000 === 0) {
         api = new Api();
         const value = "v".repeat(LONG_VALUE_BYTES);
@@ -148,7 +148,7 @@ export function httpSurface(): Surface {
   };
 }
 
-/** The request that `input` describes; undefined where no socket could bring it. */
+/** Builds the request in `input`. Returns undefined if it could not arrive over a socket. */
 function requestOf(
   input: Uint8Array,
   signal: AbortSignal,
@@ -156,7 +156,7 @@ function requestOf(
   try {
     const { method, target, headers, body, leaves } = JSON.parse(new TextDecoder().decode(input));
     if (typeof target !== "string" || !target.startsWith("/")) return undefined;
-    // What Deno's server would not hand on.
+    // Deno's server would reject such a target itself.
     // deno-lint-ignore no-control-regex
     if (/[\x00-\x20\x7f-\uffff]/.test(target)) return undefined;
     const hasBody = body !== undefined && method !== "GET" && method !== "HEAD";
@@ -175,7 +175,7 @@ async function answered(
 ): Promise<void> {
   const answering = Promise.resolve(api.app.fetch(request));
   if (leaves?.way === "aborts" && leaves.chunks === 0) leaving.abort();
-  // Time passes only here: a request that waits is given all the time it may wait.
+  // Advance the simulated clock far enough for a waiting request to time out.
   let response: Response | undefined;
   answering.then((answer) => response = answer, () => {});
   for (let i = 0; i < 400 && response === undefined; i++) await api.scheduler.runFor(50);
@@ -194,6 +194,6 @@ async function answered(
   }
   if (leaves?.way === "stops") return await api.scheduler.runFor(LET_GO_MS);
   if (leaves?.way === "aborts") leaving.abort();
-  // As the server does for a client that has gone.
+  // Cancel the body, as the server does when a client disconnects.
   await reader.cancel();
 }

@@ -1,5 +1,5 @@
-// Clients that break off, stop reading or die in the middle of each kind of answer, at each door of a real node, with data
-// waiting for them.
+// Fuzz target for abandoned responses on a real node. HTTP and Redis clients disconnect, half-close
+// or stop reading at a random point in each kind of response.
 
 import {
   type Doors,
@@ -12,15 +12,15 @@ import type { TestCluster } from "../support/cluster.ts";
 import type { Surface } from "./surface.ts";
 import type { Victim } from "./victim.ts";
 
-/** Long values, of which all are there before the first client asks. */
+/** Number of large values written before the first case. */
 const VALUES = 16;
-/** Cases after which one of them changes, for those who watch. */
+/** Number of cases between writes, which generate events for watchers. */
 const CASES_PER_CHANGE = 10;
-/** Of an answer, that is read before the client leaves. */
+/** Maximum bytes that a client reads before it abandons the response. */
 const READ_BYTES_MAX = 2_000_000;
-/** A client that gets nothing for this long leaves without. */
+/** Idle time after which a client stops waiting for data. */
 const SILENCE_MS = 15;
-/** Clients that read nothing more and stay. */
+/** Maximum number of stalled connections that are kept open. */
 const SILENT_MAX = 32;
 
 const WAYS = ["breaks off", "ends its side", "stops reading"] as const;
@@ -31,7 +31,7 @@ interface Leaving {
   readonly readBytes: number;
 }
 
-/** Resolves once `sizeBytes` have come, or nothing more does. */
+/** Reads until `sizeBytes` have arrived, or the connection is closed or idle. */
 async function read(connection: Deno.Conn, sizeBytes: number): Promise<void> {
   const buffer = new Uint8Array(64 * 1024);
   for (let left = sizeBytes; left > 0;) {
@@ -80,7 +80,7 @@ export function leavers(victim: Victim): Surface {
       await connection.write((HTTP_REQUESTS[kind] ?? REDIS_REQUESTS[kind])!());
       if (way === "ends its side") await connection.closeWrite().catch(() => {});
       await read(connection, readBytes);
-      // With data waiting the system resets the connection, as that of a dead process.
+      // Closing with unread data sends a TCP reset, as when a process dies.
       if (way !== "stops reading") connection.close();
       else if (silent.push(connection) > SILENT_MAX) silent.shift()!.close();
       await victim.look();

@@ -1,13 +1,13 @@
-// Changes bytes in the ways that find bugs in decoders: bits, magic numbers, lengths that lie, parts cut out,
-// doubled, moved, or taken from another input. Everything hangs on the given randomness.
+// Byte-level mutation engine for the fuzzer: bit flips, boundary values, deletion, truncation,
+// duplication, splicing and insertion. It is deterministic for a given random source.
 
 import type { SeededRandom } from "../sim/random.ts";
 
-/** Integers at the edges of what formats hold. */
+/** Boundary values of 8-, 16- and 32-bit integers. */
 const EDGES = [0, 1, 0x7f, 0x80, 0xff, 0x7fff, 0x8000, 0xffff, 0x7fffffff, 0x80000000, 0xffffffff];
-/** Floats where integers are expected. */
+/** Unusual floats, for fields that are expected to hold integers. */
 const FLOATS = [NaN, Infinity, -Infinity, -0, -1, 0.5, 2 ** 53 - 1, 2 ** 53, 1e300, 5e-324];
-/** What text decoders stumble over. */
+/** Dictionary of tokens that often break text parsers. */
 const WORDS = [
   "null",
   "{}",
@@ -42,7 +42,7 @@ const CHANGES: readonly Change[] = [
   insertWord,
 ];
 
-/** A changed copy of `bytes`; `other` is a further valid input to take parts from. */
+/** Returns a mutated copy of `bytes`. `other` is a second valid input for splicing. */
 export function mutated(
   bytes: Uint8Array,
   random: SeededRandom,
@@ -56,12 +56,12 @@ export function mutated(
   return changed.slice();
 }
 
-/** A place in `bytes`, or 0 in none. */
+/** Returns a random offset in `bytes`, or 0 if it is empty. */
 function placeIn(bytes: Uint8Array, random: SeededRandom): number {
   return bytes.length === 0 ? 0 : random.int(bytes.length);
 }
 
-/** A part of `bytes`. */
+/** Returns a random slice of up to 64 bytes. */
 function partOf(bytes: Uint8Array, random: SeededRandom): Uint8Array {
   const start = placeIn(bytes, random);
   return bytes.subarray(start, start + 1 + random.int(Math.min(64, bytes.length - start) || 1));

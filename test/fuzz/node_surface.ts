@@ -1,5 +1,5 @@
-// Surfaces of a real node: raw bytes at its HTTP port and at its peer port, and, as a peer that holds the secret,
-// changed bodies over a link. All the while another client writes and reads, and must notice nothing.
+// Fuzz targets on a real node: raw bytes on the HTTP and peer ports, and mutated messages from an
+// authenticated peer. A canary client checks periodically that the node still works.
 
 import { Transport } from "../../src/transport/mod.ts";
 import { readRequest } from "../../src/transport/requests.ts";
@@ -12,9 +12,9 @@ import { leavers } from "./leavers.ts";
 import type { Surface } from "./surface.ts";
 import { READY_MS, Victim } from "./victim.ts";
 
-/** How long an answer to noise is waited for. */
+/** Maximum wait for a response to fuzzed input. */
 const NOISE_MS = 15;
-/** A link that a case has cost comes back within a second; a node that is gone is noticed by the next look. */
+/** Wait for a dropped link, which reconnects within a second. The canary detects a dead node. */
 const LINK_MS = 2000;
 
 const REQUESTS = [
@@ -27,7 +27,7 @@ const REQUESTS = [
   "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00",
 ];
 
-/** Sends `bytes` on a connection of its own and takes what comes back for a moment. */
+/** Sends `bytes` on a new connection and waits briefly for a response. */
 async function sendRaw(address: string, bytes: Uint8Array): Promise<void> {
   const [hostname, port] = address.split(":");
   const connection = await Deno.connect({ hostname, port: Number(port) });
@@ -36,13 +36,13 @@ async function sendRaw(address: string, bytes: Uint8Array): Promise<void> {
     for (let at = 0; at < bytes.length;) at += await connection.write(bytes.subarray(at));
     await Promise.race([answer, new Promise((done) => setTimeout(done, NOISE_MS))]);
   } catch {
-    // It may well close on us.
+    // The node may legitimately close the connection.
   } finally {
     connection.close();
   }
 }
 
-/** The surfaces of one node, which they share. */
+/** Returns the targets, which all share one node. */
 export function nodeSurfaces(recording: Recording): Surface[] {
   const victim = new Victim();
   const encoder = new TextEncoder();
@@ -84,7 +84,10 @@ function framed(type: number, payload: Uint8Array): Uint8Array {
   return frame;
 }
 
-/** A peer of the cluster that went mad: what it may say by right, changing who is a member, it does not say. */
+/**
+ * Returns targets that act as a faulty peer. Meta and transfer requests are excluded, because they
+ * could legitimately reconfigure the cluster.
+ */
 function peerLinks(victim: Victim, recording: Recording): Surface[] {
   const isHarmless = ([kind]: Uint8Array) =>
     kind !== RequestKind.Meta && kind !== RequestKind.Transfer;
@@ -105,7 +108,7 @@ function peerLinks(victim: Victim, recording: Recording): Surface[] {
     surface("peerrequests", requests, (transport, to, input) => {
       if (isHarmless(input)) void transport.request(to, input, 100);
     }),
-    // What makes no sense costs the link, so that there are few of these a second.
+    // A malformed datagram drops the link, so this target runs few cases per second.
     surface("peerdatagrams", recording.frames.get(FrameType.Datagram) ?? [], (...args) => {
       const [transport, to, input] = args;
       transport.sendDatagram(to, input);
@@ -117,7 +120,7 @@ type Send = (transport: Transport, to: string, input: Uint8Array) => void;
 
 class PeerLink {
   readonly #victim: Victim;
-  /** Which the link is with. */
+  /** The cluster that the link is connected to. */
   #cluster: TestCluster | undefined;
   #opening: Promise<{ transport: Transport; to: string }> | undefined;
 
@@ -145,7 +148,7 @@ class PeerLink {
   }
 }
 
-/** Whether the link stands within `withinMs`. */
+/** Waits up to `withinMs` for the link, and returns whether it is up. */
 async function linked(transport: Transport, to: string, withinMs: number): Promise<boolean> {
   const endMs = performance.now() + withinMs;
   while (!transport.isUp(to)) {

@@ -1,4 +1,4 @@
-// A moment of noise at a real node's two ports and over a peer's link, while another client writes and reads.
+// Briefly fuzzes a real node's ports and peer links while a canary client writes and reads.
 
 import { SeededRandom } from "../sim/random.ts";
 import { testSeed } from "../support/seed.ts";
@@ -7,7 +7,9 @@ import { record } from "./recording.ts";
 import { inputOf, judge } from "./surface.ts";
 
 const CASES = 150;
-/** Datagrams of noise cost the link, which takes its time to come back; answers of some kinds let clients wait. */
+/**
+ * Case counts for slow targets: bad datagrams drop the link, and some responses make clients wait.
+ */
 const CASES_OF: Readonly<Record<string, number>> = { peerdatagrams: 10, leavers: 60 };
 
 Deno.test("noise at a node's ports and links hurts nobody", async () => {

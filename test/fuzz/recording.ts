@@ -1,10 +1,10 @@
-// Inputs as real nodes make them: what a simulated cluster says on its links and leaves on its disks while it serves
-// writes, reads, scans and watches, takes a node in and lets one go.
+// Builds the fuzzer's seed corpus by recording the peer frames and disk files of a simulated
+// cluster that serves requests, adds a node and removes it.
 
 import { FrameReader, FrameType } from "../../src/transport/frame.ts";
 import { type IdleCluster, withIdleCluster } from "../sim/idle_cluster.ts";
 
-/** Of each kind. */
+/** Maximum number of payloads kept per frame type. */
 const KEPT_MAX = 400;
 
 export interface Recording {
@@ -14,7 +14,7 @@ export interface Recording {
   readonly files: ReadonlyMap<string, Uint8Array>;
 }
 
-/** Runs the cluster; takes about a second. */
+/** Runs the cluster and returns the recording. It takes about a second. */
 export async function record(): Promise<Recording> {
   const frames = new Map<number, Uint8Array[]>();
   const seen = new Set<string>();
@@ -24,7 +24,7 @@ export async function record(): Promise<Recording> {
     if (frame !== undefined) {
       const list = frames.get(frame.type) ?? [];
       frames.set(frame.type, list);
-      // One of each length and beginning tells enough.
+      // Deduplicate by type, length and leading bytes.
       const looks = `${frame.type} ${frame.payload.length} ${frame.payload.subarray(16, 40)}`;
       if (list.length < KEPT_MAX && !seen.has(looks)) {
         seen.add(looks);

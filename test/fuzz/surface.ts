@@ -1,22 +1,22 @@
-// What a surface is to the fuzzer, and how a case is judged. A surface takes untrusted bytes; whatever
-// they are, it ends in time, and either in peace or in an error that it documents.
+// The fuzz target interface (`Surface`), and functions that generate, run and minimize cases. For
+// any input, a target must finish in time and either succeed or fail with a documented error.
 
 import type { SeededRandom } from "../sim/random.ts";
 import { mutated } from "./mutator.ts";
 
 export interface Surface {
   readonly name: string;
-  /** Inputs that are as they should be. */
+  /** Valid seed inputs. */
   readonly corpus: readonly Uint8Array[];
-  /** Resolves once inputs can be taken; that is no part of a case's time. */
+  /** Waits until the target can accept inputs. This does not count towards a case's time limit. */
   ready?(): Promise<unknown>;
-  /** Takes one input. Throws what is not documented, and whatever it finds wrong itself. */
+  /** Processes one input. Throws on an undocumented error or a failed check. */
   take(input: Uint8Array<ArrayBuffer>): void | Promise<void>;
-  /** Whether the input may be changed at random; else `input` makes it. */
+  /** Custom input generator. If omitted, inputs are mutations of the corpus. */
   readonly input?: (random: SeededRandom) => Uint8Array<ArrayBuffer>;
-  /** A finding may have ended what is looked at: it is not tried again to make it smaller. */
+  /** Whether to skip minimization, because a failure may have destroyed the target. */
   readonly once?: boolean;
-  /** Ends what it has started. */
+  /** Releases the target's resources. */
   close?(): Promise<void>;
 }
 
@@ -26,10 +26,10 @@ export interface Finding {
   readonly error: unknown;
 }
 
-/** No case may take longer. */
+/** Time limit for one case. */
 const CASE_MS_MAX = 5000;
 
-/** What `surface` does wrong with `input`; undefined if nothing. */
+/** Runs one case and returns a finding if it throws or exceeds the time limit. */
 export async function judge(
   surface: Surface,
   input: Uint8Array<ArrayBuffer>,
@@ -38,7 +38,7 @@ export async function judge(
   try {
     if (surface.ready !== undefined) await surface.ready();
     startedMs = performance.now();
-    // A copy: what a decoder does to its input is its own affair.
+    // Pass a copy, because a decoder may modify its input.
     const taken = surface.take(input.slice());
     if (taken !== undefined) await taken;
   } catch (error) {
@@ -50,7 +50,7 @@ export async function judge(
   return { surface: surface.name, input, error };
 }
 
-/** Input number `n` of a seed: the same whatever was run before. */
+/** Generates an input that depends only on `random`, not on earlier cases. */
 export function inputOf(surface: Surface, random: SeededRandom): Uint8Array<ArrayBuffer> {
   if (surface.input !== undefined) return surface.input(random);
   const { corpus } = surface;
@@ -58,7 +58,7 @@ export function inputOf(surface: Surface, random: SeededRandom): Uint8Array<Arra
   return mutated(base, random, corpus[random.int(corpus.length)]);
 }
 
-/** A smaller input that is wrong in the same way, found by cutting parts out. */
+/** Minimizes a finding by removing ever smaller chunks while the error stays the same. */
 export async function minimized(surface: Surface, finding: Finding): Promise<Finding> {
   let best = finding;
   if (surface.once) return finding;

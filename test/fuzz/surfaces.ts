@@ -1,5 +1,5 @@
-// The surfaces that need no process: every decoder of what comes over a link, from a disk, from a file or in a
-// header. The errors that each documents are listed with it; everything else that is thrown is a finding.
+// In-process fuzz targets for the decoders of peer messages, files and client input. Each target
+// lists its documented errors; any other exception is a finding.
 
 import { CodecError } from "../../src/base/codec.ts";
 import { BlockReader } from "../../src/backup/mod.ts";
@@ -56,7 +56,7 @@ import type { Surface } from "./surface.ts";
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** Runs `take`; the documented errors are as good as success. */
+/** Runs `take` and ignores the documented `errors`. */
 // deno-lint-ignore no-explicit-any -- any class of errors
 function allowing(errors: readonly (new (...args: any[]) => Error)[], take: () => void): void {
   try {
@@ -191,7 +191,7 @@ function takeRequest(input: Uint8Array<ArrayBuffer>): void {
   });
 }
 
-/** What a leader would let into the log is applied by every replica: it must apply. */
+/** Checks that any entry that a leader would accept can be applied without throwing. */
 function takeEntry(input: Uint8Array<ArrayBuffer>): void {
   const store = new Store();
   let isEntry = false;
@@ -241,7 +241,7 @@ function maps(): Surface {
   };
 }
 
-/** A command that decodes is applied by the whole meta group: it changes the map or is refused. */
+/** Checks that any meta command that decodes either yields a valid map or is rejected. */
 function commands(): Surface {
   const map = clusterOf(4, 3);
   const [{ nodeId: member }] = map.members;
@@ -279,7 +279,7 @@ function images(envelopes: readonly Uint8Array[]): Surface {
   };
 }
 
-/** A disk with the recorded files, of which `input` replaces the one at `path`. */
+/** Builds a disk with the recorded files, replacing the file at `path` with `input`. */
 function diskWith(
   files: ReadonlyMap<string, Uint8Array>,
   path: string,
@@ -301,7 +301,7 @@ function diskWith(
   return disk;
 }
 
-/** Recovery of a log of which one file is anything at all. */
+/** Fuzzes WAL recovery with one file replaced by arbitrary bytes. */
 function logs({ files }: Recording): Surface {
   const paths = [...files.keys()].filter((path) =>
     path.startsWith("wal/") && !path.endsWith("LOCK")
@@ -323,7 +323,7 @@ function logs({ files }: Recording): Surface {
   };
 }
 
-/** A store of snapshots of which one file is anything at all. */
+/** Fuzzes the snapshot store with one file replaced by arbitrary bytes. */
 function snapshots({ files }: Recording): Surface {
   const paths = [...files.keys()].filter((path) => path.startsWith("snapshots/"));
   let turn = 0;
@@ -387,7 +387,7 @@ function cursors(): Surface {
   };
 }
 
-/** In pieces, so that what is not whole yet is looked at, too. */
+/** Fuzzes the RESP request parser, feeding it in chunks to cover incomplete requests. */
 function redisRequests(): Surface {
   const texts = [
     "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$5\r\nvalue\r\n*2\r\n$3\r\nGET\r\n$1\r\na\r\n",

@@ -1,16 +1,17 @@
-// A real node that fuzzers talk to. All the while another client writes and reads, and must notice nothing.
+// Manages the real node under fuzzing, and checks its health with a canary write and read, its
+// memory use and its log.
 
 import { freePorts } from "../../scripts/support/ports.ts";
 import { TestCluster } from "../support/cluster.ts";
 
-/** Resident, of a node that serves next to nothing. */
+/** RSS limit for a node that holds almost no data. */
 const RSS_BYTES_MAX = 700 * 2 ** 20;
-/** Cases between two looks at whether the node serves others. */
+/** Number of cases between health checks. */
 const CASES_PER_LOOK = 50;
 const ANSWER_MS_MAX = 20_000;
 export const READY_MS = 60_000;
 
-/** The node under test, started when it is first needed. */
+/** The node under test, started on first use. */
 export class Victim {
   #cluster: TestCluster | undefined;
   #starting: Promise<TestCluster> | undefined;
@@ -30,13 +31,13 @@ export class Victim {
     return await this.#starting;
   }
 
-  /** Gives the node up; the next case starts another one. */
+  /** Stops the node, so that the next case starts a new one. */
   async #giveUp(): Promise<void> {
     await this.close();
     this.#starting = undefined;
   }
 
-  /** Throws, and gives the node up, when it is gone, too large, or does not serve others any more. */
+  /** Counts a case and periodically checks the node. If it is unhealthy, stops it and throws. */
   async look(): Promise<void> {
     if (++this.#cases % CASES_PER_LOOK !== 0) return;
     try {

@@ -1,4 +1,4 @@
-// The wire format of KV Connect: known bytes, random messages there and back, and bytes that are none.
+// Tests the KV Connect codec with known bytes, random round trips and malformed input.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import fc from "fast-check";
@@ -16,7 +16,7 @@ import { testSeed } from "../support/seed.ts";
 
 const parameters = { seed: testSeed(), numRuns: 300 };
 
-/** A list's request for ["a"], as Deno sends it. */
+/** A list request in the encoding of Deno's client. */
 const LIST = [0x0a, 0x0c, 0x0a, 2, 2, 0x61, 0x12, 2, 2, 0x62, 0x18, 100, 0x20, 1];
 
 Deno.test("a range as Deno sends it", () => {

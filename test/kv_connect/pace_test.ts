@@ -1,4 +1,4 @@
-// Answers go out some at a time, in their order, and none is left behind.
+// Tests that `Pace` releases all responses in order, a limited number per turn.
 
 import { assertEquals } from "@std/assert";
 import { AT_ONCE, Pace } from "../../src/kv_connect/pace.ts";
@@ -19,7 +19,7 @@ Deno.test("answers beyond the first ones go in the next turns, in their order", 
     const next = deferred.shift();
     if (next === undefined) break;
     next();
-    // What comes now waits for those that came before.
+    // A new response must queue behind the earlier ones.
     if (counts.length === 1) answers.push(answer(answers.length));
   }
   await Promise.all(answers);

@@ -1,8 +1,10 @@
+// Tests varint decoding and length validation in the protobuf codec.
+
 import { assertEquals, assertThrows } from "@std/assert";
 import { CodecError } from "../../src/base/codec.ts";
 import { fieldsOf, MessageWriter } from "../../src/kv_connect/protobuf.ts";
 
-/** `value` as an int64 field 1. */
+/** Encodes `value` as field 1 of type int64. */
 function int64(value) {
   const bytes = [1 << 3];
   let rest = BigInt.asUintN(64, value);

@@ -1,4 +1,5 @@
-// Keys and values of Deno KV as people read them: what V8 itself and Deno's client write is decoded to the same.
+// Tests the decoders that display Deno KV keys and values, against V8's serializer and Deno's key
+// encoding.
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { Serializer } from "node:v8";
@@ -13,7 +14,7 @@ import {
 import { Database } from "../../src/kv_connect/database.ts";
 import { testSeed } from "../support/seed.ts";
 
-/** As Deno's client does it. */
+/** Serializes a value as Deno's client does. */
 function serialize(value) {
   const serializer = new Serializer();
   serializer.writeHeader();

@@ -1,4 +1,5 @@
-// A commit that is resent after a failover is answered from the idempotency table, which omits records.
+// Tests a commit that is resent after a failover and replayed from the idempotency table, which may
+// omit records.
 
 import { assert, assertEquals } from "@std/assert";
 import { Database } from "../../src/kv_connect/database.ts";
@@ -25,7 +26,7 @@ Deno.test("a sum that lost a race is retried although the replay omits its key",
     requestTimeoutMs: 1000,
   });
   const database = new Database("default");
-  // The idempotency table has room for only the first of these records.
+  // Only the first of these records fits in the idempotency table.
   const [before, key] = ["b".repeat(2000), "k".repeat(2000)];
   await databases.write(database, adding(before));
   const { write } = node;

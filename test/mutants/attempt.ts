@@ -1,20 +1,21 @@
-// Runs schedules and seeds in the tree that it is part of until one fails; started by runner.ts in a mutant's
-// tree. Reads an Attempt as JSON from standard input, prints an Outcome as the last line of standard output.
+// Mutation testing worker: runs simulator schedules and seeds until one fails. `runner.ts` starts
+// it in a mutated source tree. It reads an `Attempt` as JSON from standard input and prints an
+// `Outcome` as the last line of standard output.
 
 import { runSchedule } from "../sim/run.ts";
 import { drawSchedule, type SimSchedule } from "../sim/schedule.ts";
 import { shrink } from "../sim/shrink.ts";
 import type { Kill } from "./types.ts";
 
-/** What to run: first the schedules, then the seeds, those of the theme before the others. */
+/** The work to run: first the schedules, then the seeds of `theme`, then the other seeds. */
 export interface Attempt {
   readonly schedules: readonly SimSchedule[];
-  /** Seeds 1 to this. */
+  /** Highest seed to try, starting from 1. */
   readonly seeds: number;
   readonly theme?: string | undefined;
-  /** After this long no further seed is begun. */
+  /** Time after which no further seed is started. */
   readonly minutes: number;
-  /** Runs that making a failing schedule small may take; 0: leave it as it is. */
+  /** Maximum runs for shrinking a failing schedule. 0 disables shrinking. */
   readonly shrinkRuns: number;
 }
 
@@ -24,7 +25,7 @@ export type Outcome =
 
 const SHRINK_MS_MAX = 8000;
 
-/** Draws again rather than keep thousands of schedules. */
+/** Yields the schedules in order. It regenerates them in each pass instead of storing thousands. */
 function* inOrder({ schedules, seeds, theme }: Attempt): Generator<SimSchedule> {
   yield* schedules;
   for (const wanted of theme === undefined ? [true] : [true, false]) {

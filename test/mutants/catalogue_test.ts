@@ -1,5 +1,5 @@
-// The catalogue of known bugs can't rot: every target is there exactly once, and of each it is known what finds it.
-// catalogue_types_test.ts type-checks them.
+// Keeps the mutant catalogue consistent with the source: each target fragment occurs exactly once,
+// and each mutant has a recorded status. `catalogue_types_test.ts` type-checks the mutants.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";

@@ -1,4 +1,5 @@
-// Every known bug of the catalogue still type-checks in its target's place. Slow: each set of them is a tree of its own.
+// Checks that every mutant still type-checks when applied. This is slow, because each set of
+// non-overlapping mutants needs a separate source tree.
 
 import { assertEquals } from "@std/assert";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
@@ -12,7 +13,7 @@ function textOf(file: string): string {
   return Deno.readTextFileSync(new URL(file, ROOT));
 }
 
-/** Mutants that can stand in one tree side by side, as their targets do not overlap; as few sets as it takes. */
+/** Greedily groups the mutants into sets whose targets do not overlap. */
 function disjointSets(): Mutant[][] {
   const sets: Mutant[][] = [];
   for (const mutant of MUTANTS) {
@@ -29,7 +30,7 @@ function disjointSets(): Mutant[][] {
   return sets;
 }
 
-/** What no mutant changes is checked with the source: here it only lends its types. */
+/** Marks unmutated files with `@ts-nocheck`. They only provide types, and are checked elsewhere. */
 function leaveUnchecked(folder: string, mutated: ReadonlySet<string>): void {
   for (const { name, isDirectory } of Deno.readDirSync(folder)) {
     const path = `${folder}/${name}`;

@@ -1,4 +1,5 @@
-// The stored kills, kills.json: how each mutant was found last. Tried first the next time.
+// Reads and writes `kills.json`, which stores the schedule that last killed each mutant. The next
+// run tries that schedule first.
 
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
 import type { Kill, Kills } from "./types.ts";
@@ -14,7 +15,7 @@ export function readKills(): Kills {
   }
 }
 
-/** Stores `kill` beside those that are there, in the catalogue's order. */
+/** Adds or replaces a mutant's kill, keeping the file in catalogue order. */
 export function storeKill(name: string, kill: Kill): void {
   const known: Record<string, Kill> = { ...readKills(), [name]: kill };
   const kills = MUTANTS.filter((mutant) => known[mutant.name] !== undefined)

@@ -1,5 +1,5 @@
-// A sample of the known bugs, put back in: the simulator still finds each. That it is silent without them is shown by
-// test/sim/batch_test.ts.
+// Checks that the simulator still kills a sample of mutants. `test/sim/batch_test.ts` checks that
+// it passes on unmutated code.
 
 import { assert } from "@std/assert";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
@@ -8,11 +8,11 @@ import { runAttempt } from "./runner.ts";
 import { MutantTree } from "../../chaos/mutants/tree.ts";
 
 const SAMPLE_SIZE = 5;
-/** A change of the product may mend a stored kill; then one of the first seeds has to find the bug. */
+/** Fallback seeds, because a product change can invalidate a stored schedule. */
 const SEEDS = 60;
 const MINUTES = 0.4;
 
-/** Easily found ones, no two of them in one file. */
+/** Selects the mutants that are easiest to kill, at most one per file. */
 function sample() {
   const kills = readKills();
   const files = new Set<string>();

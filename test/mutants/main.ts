@@ -1,5 +1,6 @@
-// `deno task mutants`: puts each known bug into a copy of the tree, runs seeds until one fails, and prints
-// which property caught it. A bug that survives is a hole in the bench.
+// Mutation testing driver (`deno task mutants`). It applies each mutant to a copy of the source
+// tree, runs simulator seeds until one fails, and prints the violated property. A surviving mutant
+// indicates a gap in test coverage.
 
 import { parseArgs } from "node:util";
 import { Crew } from "../sim/crew.ts";
@@ -31,7 +32,7 @@ Exit codes: 0 all were killed and the tree without a bug is silent, 1 not so, 64
 
 const EXIT_USAGE = 64;
 const EXIT_INTERRUPTED = 130;
-/** Aborted by SIGINT and SIGTERM: the copies of the tree are removed before the process ends. */
+/** Aborted on SIGINT and SIGTERM, so that the tree copies are removed before the process exits. */
 const interrupt = new AbortController();
 const SHRINK_RUNS_MAX = 80;
 const NAME_WIDTH = Math.max(...MUTANTS.map(({ name }) => name.length));
@@ -84,11 +85,11 @@ function readOptions(): Options | undefined {
 
 interface Verdict {
   readonly kind: "killed" | "survived" | "alarm" | "skipped";
-  /** Its line of the matrix. */
+  /** The mutant's line in the report. */
   readonly line: string;
 }
 
-/** Tries one mutant in `tree`. */
+/** Applies one mutant to `tree` and tries to kill it. */
 async function tryMutant(
   mutant: Mutant,
   tree: MutantTree,
@@ -114,7 +115,7 @@ async function tryMutant(
       if (alarm !== undefined) {
         return verdict("alarm", "ALARM", `the tree without the bug: ${alarm}`);
       }
-      // Found by its stored kill, it is as hard to find as it was.
+      // A kill by the stored schedule does not measure difficulty, so keep the old seed count.
       const isKnown = known !== undefined && kill.seeds === 1;
       const stored = isKnown ? { ...kill, seeds: known.seeds, seed: known.seed } : kill;
       storeKill(mutant.name, stored);
@@ -131,7 +132,7 @@ async function tryMutant(
   }
 }
 
-/** What the tree without a bug is accused of by what killed a mutant; undefined if it is silent, as it must be. */
+/** Runs a kill's schedule and seed on unmutated code. Returns the failure, if there is one. */
 async function alarmOf({ schedule, seed }: Kill, tree: MutantTree): Promise<string | undefined> {
   tree.become(undefined);
   const schedules = [schedule, drawSchedule(seed)];

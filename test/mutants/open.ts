@@ -1,5 +1,5 @@
-// Mutants that no seed has been seen to kill yet: each is a hole in the bench, or a run that was too short to tell.
-// The gate holds the list to the truth: a mutant is here or has a stored kill.
+// Mutants that no seed has killed yet, because of a coverage gap or too short a run.
+// `catalogue_test.ts` requires each mutant to be listed here, or to have a stored kill or a test.
 
-/** Why, by the mutant's name. */
+/** The reason for each surviving mutant, by name. */
 export const OPEN: Readonly<Record<string, string>> = {};

@@ -1,4 +1,4 @@
-// Known bugs that the simulator can't show have a test that does: it fails in a tree with the bug.
+// Checks that each mutant that the simulator cannot kill is killed by its dedicated test.
 
 import { assert, assertMatch } from "@std/assert";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
@@ -9,12 +9,12 @@ const ROOT = new URL("../../", import.meta.url);
 const TIMEOUT_MS = 100_000;
 const OWN = MUTANTS.filter(hasOwnTest);
 
-/** Words of the command that runs a mutant's test, its file last. */
+/** Returns the `deno` arguments that run a mutant's test. The last is the test file. */
 function commandOf({ recipe }) {
   return recipe.split(" ").slice(1);
 }
 
-/** Files beside the tests, which trees of the simulator lack. */
+/** Copies the tests and their helpers, which a simulator tree does not include. */
 function copyTests(tree) {
   const folders = OWN.map((mutant) => commandOf(mutant).at(-1).replace(/\/[^/]*$/, ""));
   const helpers = ["test/store", "test/http", "test/support", "scripts/support"];
@@ -42,7 +42,7 @@ Deno.test("known bugs are found by their tests", async (t) => {
           signal: AbortSignal.timeout(TIMEOUT_MS),
         }).output();
         assert(code !== 0, "no test fails");
-        // By what it checks or by a page read past its end, not because it can't run.
+        // The test must fail on an assertion or an out-of-range read, not because it cannot run.
         assertMatch(
           new TextDecoder().decode(stdout),
           / \.\.\. FAILED[^]*(?:AssertionError|Property failed|RangeError)/,

@@ -1,19 +1,19 @@
-// Starts attempts in a mutant's tree as processes of their own, with the flags of `deno task sim`, so that a
-// mutant that hangs or crashes V8 costs its own attempt only.
+// Runs each mutation testing attempt in a separate process with the flags of `deno task sim`, so
+// that a mutant that hangs or crashes V8 affects only its own attempt.
 
 import { simArguments } from "../sim/launch.ts";
 import type { Attempt, Outcome } from "./attempt.ts";
 
-/** Beyond its minutes, what starting, the last run and shrinking may take. */
+/** Extra time beyond the attempt's limit for startup, the last run and shrinking. */
 const GRACE_MS = 90_000;
 
-/** It never came to an end, or could not even start. */
+/** An attempt that timed out, crashed or was interrupted. */
 export interface Broken {
   readonly kind: "broken";
   readonly reason: string;
 }
 
-/** Runs `attempt` in the tree at `folder`; `stop` ends it. */
+/** Runs `attempt` in the tree at `folder`. Aborting `stop` terminates it. */
 export async function runAttempt(
   folder: string,
   attempt: Attempt,
@@ -35,7 +35,7 @@ export async function runAttempt(
     await writer.write(new TextEncoder().encode(JSON.stringify(attempt)));
     await writer.close();
   } catch {
-    // It ended before it had read everything; its status says why.
+    // The process exited before reading its input. Its exit status is reported below.
   }
   const { code, stdout, stderr } = await output;
   const decoder = new TextDecoder();

@@ -1,19 +1,19 @@
-// What is known of a mutant that the simulator found.
+// Types of the mutant kills stored in `kills.json`.
 
 import type { SimSchedule } from "../sim/schedule.ts";
 
-/** How the simulator found a mutant; enough to find it again. */
+/** The information needed to reproduce a kill. */
 export interface Kill {
-  /** The invariant, or the checker's verdict, that was broken. */
+  /** The violated invariant, or the checker's verdict. */
   readonly by: string;
   readonly seed: number;
-  /** Seeds that were run until then, this one included. */
+  /** Number of seeds run, including the one that failed. */
   readonly seeds: number;
-  /** Of the smallest schedule found that fails in the same way. */
+  /** Number of events in the smallest schedule found that fails in the same way. */
   readonly events: number;
   readonly simulatedMs: number;
   readonly schedule: SimSchedule;
 }
 
-/** By the mutant's name. */
+/** Kills by mutant name. */
 export type Kills = Readonly<Record<string, Kill>>;

@@ -1,4 +1,4 @@
-// A local file of Deno KV moves into a cluster in one command, types and times to live included.
+// Tests that `kv import --deno-kv` preserves the value types and TTLs of a local Deno KV file.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { connect } from "../../../src/client/mod.ts";

@@ -1,4 +1,4 @@
-// Programs that use Deno.openKv() run on a cluster unchanged, and go on while its nodes are killed.
+// Tests the unmodified `Deno.openKv()` client against a real cluster, including node crashes.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { until } from "../../../scripts/support/wait.ts";
@@ -6,7 +6,7 @@ import { TestCluster } from "../../support/cluster.ts";
 
 Deno.env.set("DENO_KV_ACCESS_TOKEN", "any");
 
-/** Deno's client says on standard error what it repeats. */
+/** Opens a database through one node. Deno's client logs its retries to standard error. */
 const open = (cluster, node, name = "shop") =>
   Deno.openKv(`http://${cluster.nodes[node].http}/kv/${name}`);
 
@@ -30,7 +30,7 @@ Deno.test("what one node was given, any other one answers, lists and watches", a
   const users = await Array.fromAsync(first.list({ prefix: ["user"] }), ({ key }) => key[1]);
   assertEquals(users, [7, 8]);
   assertEquals((await first.get(["visits"])).value, new Deno.KvU64(2n));
-  // Plain numbers are added up as a local database does it, however many programs do at once.
+  // Concurrent `number` and `bigint` sums give the same results as a local database.
   const add = (value, key = "plain") =>
     first.atomic().mutate({ type: "sum", key: [key], value }).commit();
   await Promise.all(Array.from({ length: 10 }, (_, i) => add(BigInt(i) - 20n)));

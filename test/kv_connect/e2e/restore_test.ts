@@ -1,4 +1,5 @@
-// A database that is restored into another cluster: its versionstamps go on rising, and old ones match nothing.
+// Tests that versionstamps keep increasing, and old ones never match, after a restore into another
+// cluster.
 
 import { assert, assertEquals } from "@std/assert";
 import { run } from "../../cli/terminal.ts";
@@ -28,7 +29,7 @@ Deno.test("versionstamps rise across a backup and its restore elsewhere", async 
         const old = { key: ["round"], versionstamp: stamps.at(-1)! };
         assertEquals((await kv.atomic().check(old).set(["round"], "wrong").commit()).ok, false);
       }
-      // Enough writes for the next cluster's revisions to begin below.
+      // Write enough that the next cluster's revisions start below this cluster's.
       for (let i = 0; i < 30; i++) stamps.push((await kv.set(["round"], round)).versionstamp);
       const saved = await run(["backup", file], { env });
       assertEquals(saved.code, 0, saved.err);

@@ -43,7 +43,7 @@ export class Database {
 
   constructor(name: string) {
     const tag = tagOf(name);
-    if (tag === undefined) throw new RangeError(`There can be no database ${name}`);
+    if (tag === undefined) throw new RangeError(`Invalid database name: ${name}`);
     this.name = name;
     this.prefix = `${tag}:`;
     this.generationKey = `${tag}!`;

@@ -168,7 +168,9 @@ export class Databases {
   async #own(database: Database, record: RecordView | undefined): Promise<Generation> {
     const found = readGeneration(record);
     const clusterId = this.#cluster();
-    if (clusterId === "") throw new Refusal(503, "Not applied: this node is in no cluster yet");
+    if (clusterId === "") {
+      throw new Refusal(503, "Not applied: this node does not belong to a cluster yet");
+    }
     if (found?.clusterId === clusterId) {
       this.#shared.generations.set(database.name, found);
       return found;
@@ -226,7 +228,7 @@ export class Databases {
     let entries = 0;
     for (const { start, end, limit } of ranges) {
       const longest = Math.max(start.length, end.length);
-      demand(longest <= LIMITS.keySizeBytes + 1, "A bound of a range is too long");
+      demand(longest <= LIMITS.keySizeBytes + 1, "A range bound is too long");
       demand(limit > 0, "The limit of a range must be positive");
       entries += limit;
     }
@@ -305,7 +307,7 @@ export class Databases {
   ): Promise<Uint8Array<ArrayBuffer> | undefined> {
     demand(
       write.enqueueCount === 0,
-      "Queues are not supported here: use the queue of the SDK (src/kv_connect/README.md)",
+      "Queues are not supported: use the Pontoon SDK's queue (src/kv_connect/README.md)",
     );
     demand(write.checks.length <= LIMITS.checks, `Too many checks (max ${LIMITS.checks})`);
     demand(
@@ -347,7 +349,7 @@ export class Databases {
       if (result.kind === "txn-failed") {
         throw new Refusal(
           400,
-          `Mutation ${result.operation + 1} failed, and nothing was done: its key holds no KvU64`,
+          `Not applied: the key of mutation ${result.operation + 1} does not hold a KvU64`,
         );
       }
       if (result.kind === "idempotency-table-full") {
@@ -364,7 +366,7 @@ export class Databases {
         return undefined;
       }
     }
-    throw new Refusal(503, "Not applied: others change the database all the time");
+    throw new Refusal(503, "Not applied: too many conflicts with concurrent writes");
   }
 
   /** Reads the current records of the keys that have a `number` or `bigint` sum. */
@@ -459,13 +461,13 @@ function operationOf(database: Database, mutation: Mutation, generation: number)
       return { kind, key, operand, contentType, expiry: { kind: "none" } };
     }
     default:
-      throw new Refusal(400, `Mutation type ${type} is not known here`);
+      throw new Refusal(400, `Unknown mutation type ${type}`);
   }
 }
 
 function contentTypeOf({ encoding, data }: Mutation): string {
   const contentType = CONTENT_TYPES[encoding as Encoding];
-  demand(contentType !== undefined, `Value encoding ${encoding} is not known here`);
+  demand(contentType !== undefined, `Unknown value encoding ${encoding}`);
   demand(encoding !== Encoding.U64 || data.length === U64_SIZE_BYTES, "A KvU64 has 8 bytes");
   return contentType;
 }

@@ -56,14 +56,14 @@ const NO_BYTES = new Uint8Array();
 
 function bytesOf(field: Field): Uint8Array {
   if (field.bytes === undefined) {
-    throw new CodecError(`Cannot read message: field ${field.number} is no text`);
+    throw new CodecError(`Cannot read message: field ${field.number} is not length-delimited`);
   }
   return field.bytes;
 }
 
 function numberOf(field: Field): number {
   if (field.varint === undefined) {
-    throw new CodecError(`Cannot read message: field ${field.number} is no number`);
+    throw new CodecError(`Cannot read message: field ${field.number} is not a varint`);
   }
   return field.varint;
 }

@@ -71,7 +71,7 @@ function sumOf(held: Held | undefined, operand: Uint8Array): Held {
       return { data: v8Bytes(before + amount), encoding: Encoding.V8 };
     }
   }
-  throw new Refusal(400, "A sum needs two numbers of one kind: nothing was done");
+  throw new Refusal(400, "Not applied: a sum needs two numbers of the same type");
 }
 
 /**
@@ -93,7 +93,10 @@ export function withSums(
     if (type === MutationType.Set) now.set(key, { data, encoding });
     else if (type === MutationType.Delete) now.set(key, undefined);
     else if (type !== MutationType.SetStamped) {
-      throw new Refusal(400, "One operation can't add a plain number and a KvU64 to one key");
+      throw new Refusal(
+        400,
+        "An atomic operation cannot mix plain sums and KvU64 mutations on one key",
+      );
     }
     return mutation;
   });

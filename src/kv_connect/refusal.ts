@@ -24,7 +24,7 @@ export function refusalOf(failure: Failure): Refusal {
   if (failure.outcome === "unknown") {
     return new Refusal(
       409,
-      `The outcome of this write is unknown: ${failure.detail}. Read before you repeat it`,
+      `The outcome of this write is unknown: ${failure.detail}. Read before you retry it`,
     );
   }
   if (failure.code === "forbidden") return new Refusal(403, failure.detail);

@@ -102,7 +102,7 @@ export class KvConnectRoutes {
       if (typeof status === "number" && status < 500) {
         return textResponse(status, (error as Error).message);
       }
-      this.#options.log.log("error", "a request of KV Connect failed", { error: String(error) });
+      this.#options.log.log("error", "KV Connect request failed", { error: String(error) });
       // The outcome is unknown, and the client would retry a 500.
       return textResponse(409, "This node failed to handle the request; its outcome is unknown");
     }
@@ -115,11 +115,11 @@ export class KvConnectRoutes {
     client: Client,
   ): Promise<Response> {
     const named = kvConnectPathOf(path);
-    if (named === undefined) throw new Refusal(404, "There is no such path of KV Connect");
+    if (named === undefined) throw new Refusal(404, "Unknown KV Connect path");
     if (tagOf(named.name) === undefined) {
       throw new Refusal(
         404,
-        "A database's name has 1 to 64 letters, digits, dots, dashes and underscores",
+        "A database name must have 1 to 64 letters, digits, dots, dashes or underscores",
       );
     }
     const database = new Database(named.name);
@@ -150,7 +150,7 @@ export class KvConnectRoutes {
     const supported = supportedVersions(body);
     const version = VERSIONS.find((version) => supported.includes(version));
     if (version === undefined) {
-      throw new Refusal(400, `This server speaks versions ${VERSIONS.join(" and ")} of KV Connect`);
+      throw new Refusal(400, `This server supports KV Connect versions ${VERSIONS.join(" and ")}`);
     }
     await databases.open(database);
     const token = /^Bearer +(\S+)$/i.exec(request.headers.get("authorization") ?? "")?.[1];
@@ -172,7 +172,7 @@ export class KvConnectRoutes {
   #checkHeaders(headers: Headers, database: Database): void {
     const id = headers.get("x-denokv-database-id") ?? headers.get("x-transaction-domain-id");
     if (id !== null && id !== this.#databases.idOf(database)) {
-      throw new Refusal(401, "This database has another id: exchange metadata again");
+      throw new Refusal(401, "The database ID has changed: exchange metadata again");
     }
   }
 
@@ -204,7 +204,10 @@ export class KvConnectRoutes {
     const { answers, requestTimeoutMs } = this.#options;
     const answer = await answers.begin(client, sizeBytes, requestTimeoutMs);
     if (answer !== undefined) return answer;
-    throw new Refusal(503, "Not applied: clients have not taken the long answers before this one");
+    throw new Refusal(
+      503,
+      "Not applied: too many large responses are waiting for clients to read them",
+    );
   }
 
   async #watch(
@@ -213,7 +216,7 @@ export class KvConnectRoutes {
     keys: readonly string[],
     client: Client,
   ): Promise<Response> {
-    if (keys.length === 0) throw new Refusal(400, "A watch needs a key");
+    if (keys.length === 0) throw new Refusal(400, "A watch needs at least one key");
     if (this.#watchCount >= KV_CONNECT_WATCHES_MAX) {
       throw new Refusal(503, "Not applied: this node has too many watches");
     }

@@ -56,7 +56,7 @@ async function behave(http: string, drip: () => Promise<void>): Promise<void> {
   }
 }
 
-Deno.test("clients that hold on to a node without end keep nobody else from it", async () => {
+Deno.test("idle and slow clients do not starve other clients", async () => {
   await using cluster = TestCluster.start({ nodes: 1 });
   await cluster.ready(READY_MS);
   const [{ http, peer, process }] = cluster.nodes;
@@ -83,12 +83,12 @@ Deno.test("clients that hold on to a node without end keep nobody else from it",
     }
     await behave(http, () => mob.drip());
     const grown = residentBytes(process!.pid) - before;
-    assert(grown < RSS_BYTES_MAX, `it has grown by ${grown >> 20} MiB`);
+    assert(grown < RSS_BYTES_MAX, `RSS grew by ${grown >> 20} MiB`);
   }
   await behave(http, () => Promise.resolve());
   const { status } = await fetch(`http://${http}/key/slow-0`).then(async (answer) => {
     await answer.body?.cancel();
     return answer;
   });
-  assertEquals(status, 404, "what never ended was never written");
+  assertEquals(status, 404, "an incomplete request was not applied");
 });

@@ -80,7 +80,7 @@ async function killed(args: readonly string[], isTime: () => boolean): Promise<b
   }).spawn();
   let ended = false;
   child.status.then(() => ended = true);
-  await until("the command is in the middle", 60_000, () => ended || isTime());
+  await until("the command has made some progress", 60_000, () => ended || isTime());
   try {
     child.kill("SIGKILL");
   } catch {
@@ -105,7 +105,7 @@ function restoredCount(path: string): number {
   }
 }
 
-Deno.test("a backup under writes, killed and gone on with, fills a cluster of another shape", async () => {
+Deno.test("a killed and resumed backup under writes restores into a cluster of another size", async () => {
   const folder = Deno.makeTempDirSync({ prefix: "pontoon-backup-" });
   try {
     await using source = TestCluster.start({ nodes: 3, partitions: 4 });
@@ -142,7 +142,7 @@ Deno.test("a backup under writes, killed and gone on with, fills a cluster of an
     const { partitions, content } = JSON.parse(verified.out);
     assertEquals(partitions.length, 4);
     assert(content.lasting.count > KEYS / 2 && content.expiring.count > 0);
-    assertEquals((await run(["restore", file, ...into])).code, 4, "it holds keys now");
+    assertEquals((await run(["restore", file, ...into])).code, 4, "the target is no longer empty");
     // Without writes, a dump's state hash equals that of any replica at the same index.
     const quiet = `${folder}/b.kvb`;
     assertEquals((await run(["backup", quiet, ...from])).code, 0);

@@ -76,7 +76,7 @@ async function stale(node: TestNode, key: string): Promise<string> {
   }
 }
 
-Deno.test("a node with a rotten log is replaced under a fresh replicaId and holds all data", async () => {
+Deno.test("a replica with a corrupt log is replaced under a new replica ID and regains all data", async () => {
   await using cluster = TestCluster.start({ nodes: 3 });
   await cluster.ready();
   await fill(cluster.nodes, 0, 60);
@@ -85,20 +85,20 @@ Deno.test("a node with a rotten log is replaced under a fresh replicaId and hold
   rot(damaged, "v30");
   const idsBefore = await replicaIds(witness);
   cluster.spawn(damaged);
-  await until("the damaged replica has a successor", REPAIR_TIMEOUT_MS, async () => {
+  await until("the damaged replica has been replaced", REPAIR_TIMEOUT_MS, async () => {
     const ids = await replicaIds(witness);
     return ids.voters === 3 && ids.highest > idsBefore.highest;
   });
   await logSays(damaged, /lost acknowledged data/);
   await until(
-    "it holds the data again",
+    "the node has the data again",
     REPAIR_TIMEOUT_MS,
     async () => await stale(damaged, "k59") === "v59",
   );
   for (let i = 0; i < 60; i++) assertEquals(await stale(damaged, `k${i}`), `v${i}`);
 });
 
-Deno.test("a partition that rotted on most nodes stays down, and says so with what is left to do", async () => {
+Deno.test("a partition that is corrupt on a majority stays down and logs how to recover", async () => {
   await using cluster = TestCluster.start({ nodes: 3 });
   await cluster.ready();
   await fill(cluster.nodes, 0, 60);
@@ -118,7 +118,7 @@ Deno.test("a partition that rotted on most nodes stays down, and says so with wh
     const { reason } = await ready.json();
     return ready.status === 503 && reason === "partition 1: no leader";
   });
-  assertEquals(await stale(whole, "k30"), "v30", "what is whole can still be read");
+  assertEquals(await stale(whole, "k30"), "v30", "the intact replica still serves stale reads");
 });
 
 async function replicaIds(node: TestNode): Promise<{ voters: number; highest: number }> {
@@ -131,7 +131,7 @@ async function replicaIds(node: TestNode): Promise<{ voters: number; highest: nu
   };
 }
 
-Deno.test("a node with a rotten snapshot fetches another one", async () => {
+Deno.test("a node with a corrupt snapshot fetches a new one", async () => {
   await using cluster = TestCluster.start({
     nodes: 3,
     partitions: 1,
@@ -173,7 +173,7 @@ Deno.test("a node with a rotten snapshot fetches another one", async () => {
   }
   cluster.spawn(damaged);
   await until(
-    "it holds the data again",
+    "the node has the data again",
     REPAIR_TIMEOUT_MS,
     async () => await stale(damaged, "k0") === value,
   );

@@ -3,7 +3,7 @@
 
 import { assertEquals } from "@std/assert";
 
-Deno.test("acknowledged writes survive the death of all nodes at once", async () => {
+Deno.test("acknowledged writes survive a simultaneous crash of all nodes", async () => {
   const script = new URL("../../scripts/bench/durability.ts", import.meta.url);
   const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
     args: ["run", "--quiet", "-A", decodeURIComponent(script.pathname), "3"],

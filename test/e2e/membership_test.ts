@@ -31,7 +31,7 @@ function settledVoters(node: TestNode, count: number): Promise<string[]> {
   });
 }
 
-Deno.test("a wiped node comes back as a new one and gets its replicas again", async () => {
+Deno.test("a wiped node rejoins with a new node ID and regains its replicas", async () => {
   await using cluster = TestCluster.start({ nodes: 3 });
   await cluster.ready();
   for (let i = 0; i < 50; i++) assertEquals(await put(cluster.nodes[i % 3], `k${i}`, `v${i}`), 201);
@@ -41,7 +41,7 @@ Deno.test("a wiped node comes back as a new one and gets its replicas again", as
   Deno.removeSync(wiped.dataDir, { recursive: true });
   cluster.spawn(wiped);
   const nodeIdOf = (view) => view?.members.find(({ name }) => name === wiped.name)?.nodeId;
-  await until("the wiped node is another member", MOVE_TIMEOUT_MS, async () => {
+  await until("the wiped node has a new node ID", MOVE_TIMEOUT_MS, async () => {
     const nodeId = nodeIdOf(await clusterView(first.http));
     return nodeId !== undefined && nodeId !== nodeIdOf(before);
   });
@@ -60,7 +60,7 @@ Deno.test("a node joins a running cluster, another is removed, and no write is l
     return view?.members.some(({ name }) => name === "n4");
   });
   // The removal is rejected with 409 until the new member is known to be alive.
-  await until("the removal is taken", MOVE_TIMEOUT_MS, async () => {
+  await until("the removal is accepted", MOVE_TIMEOUT_MS, async () => {
     const response = await fetch(`http://${stays.http}/cluster/members`, {
       method: "POST",
       headers: { "content-type": "application/json" },
@@ -74,7 +74,7 @@ Deno.test("a node joins a running cluster, another is removed, and no write is l
     const status = await put(stays, `k${i}`, `v${i}`);
     assert(status === 201, `write ${i} during the move: ${status}`);
   }
-  await until("n1 is gone", MOVE_TIMEOUT_MS, async () => {
+  await until("n1 is removed", MOVE_TIMEOUT_MS, async () => {
     const view = await clusterView(stays.http);
     return view !== undefined && !view.members.some(({ name }) => name === removed.name);
   });
@@ -83,7 +83,7 @@ Deno.test("a node joins a running cluster, another is removed, and no write is l
   for (let i = 0; i < 100; i++) assertEquals(await get(joining, `k${i}`), `v${i}`);
 });
 
-Deno.test("a node of five is lost for ever: all partitions have three replicas again by themselves", async () => {
+Deno.test("after one of five nodes is lost, all partitions automatically return to three replicas", async () => {
   await using cluster = TestCluster.start({
     nodes: 5,
     partitions: 16,
@@ -105,7 +105,7 @@ Deno.test("a node of five is lost for ever: all partitions have three replicas a
   for (let i = 0; i < 100; i++) assertEquals(await put(first, `k${i}`, "again"), 200);
 });
 
-Deno.test("a drained node ends with no replicas and says so; a removal that breaks a quorum is refused", async () => {
+Deno.test("a drained node holds no replicas, and a removal that would lose quorum is rejected", async () => {
   await using cluster = TestCluster.start({ nodes: 4, partitions: 8 });
   await cluster.ready();
   const [first, drained, , last] = cluster.nodes;
@@ -119,7 +119,7 @@ Deno.test("a drained node ends with no replicas and says so; a removal that brea
     return { status: response.status, body: await response.json() };
   };
   assertEquals((await change("drain", drained)).status, 200);
-  await until("n2 says that it is drained", MOVE_TIMEOUT_MS, async () => {
+  await until("n2 reports that it is drained", MOVE_TIMEOUT_MS, async () => {
     const view = await clusterView(drained.http);
     const member = view?.members.find(({ name }) => name === drained.name);
     const held = view?.partitions.filter(({ partition }) => partition !== 0);
@@ -127,7 +127,7 @@ Deno.test("a drained node ends with no replicas and says so; a removal that brea
   });
   for (let i = 0; i < 50; i++) assertEquals(await get(drained, `k${i}`), `v${i}`);
   await cluster.kill(last);
-  await until("its silence is known", MOVE_TIMEOUT_MS, async () => {
+  await until("the killed node is detected as down", MOVE_TIMEOUT_MS, async () => {
     const view = await clusterView(first.http);
     const member = view?.members.find(({ name }) => name === last.name);
     return member?.reachable === false && member.gossip !== "alive";

@@ -10,7 +10,7 @@ const CONFIG = new URL("../../deno.json", import.meta.url).pathname;
 /** Descriptor limit for the node, which uses about 30 when idle and reserves 32 more. */
 const OPEN_FILES_MAX = 100;
 
-Deno.test("a node out of file handles refuses connections, serves those it has, and goes on", async () => {
+Deno.test("a node out of file descriptors rejects new connections, serves existing ones and recovers", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pontoon-files-" });
   const [http, peer] = freePorts(2).map((port) => `127.0.0.1:${port}`);
   const node = ["run", "--quiet", "--config", CONFIG, "-A", MAIN, "--name", "n1"];
@@ -39,7 +39,7 @@ Deno.test("a node out of file handles refuses connections, serves those it has, 
     const length = await first!.read(answer);
     assert(new TextDecoder().decode(answer.subarray(0, length ?? 0)).startsWith("HTTP/1.1 200"));
     for (const connection of connections.splice(0)) connection.close();
-    const status = await until("it takes connections again", 10_000, async () => {
+    const status = await until("the node accepts connections again", 10_000, async () => {
       const url = `http://${http}/key/a`;
       const put = await fetch(url, { method: "PUT", body: "v" }).catch(() => undefined);
       await put?.body?.cancel();

@@ -14,7 +14,7 @@ async function prefer(node: TestNode, partition: number, zone: string | null): P
   return response.status;
 }
 
-Deno.test("leaders go to their preferred zone, and come back when it is back", async () => {
+Deno.test("leaders move to their preferred zone, and return after it recovers", async () => {
   await using cluster = TestCluster.start({
     nodes: 3,
     flags: ["--partitions", "3"],
@@ -26,7 +26,7 @@ Deno.test("leaders go to their preferred zone, and come back when it is back", a
   assertEquals(await prefer(first, 1, "nowhere"), 409);
   assertEquals(await prefer(first, 9, "z2"), 404);
   const ledBy = (asked: TestNode, node: TestNode) =>
-    until(`${node.name} leads all`, 30_000, async () => {
+    until(`${node.name} leads all partitions`, 30_000, async () => {
       const view = await clusterView(asked.http);
       const nodeId = view?.members.find(({ name }) => name === node.name)?.nodeId;
       return view?.partitions.filter(({ partition }) => partition > 0)

@@ -23,10 +23,10 @@ async function placesAfter({ http }: TestNode, key: string) {
 }
 
 const commit = commitNamed(RELEASE);
-if (commit === undefined) console.log("skipped: the first release is not in this copy's history");
+if (commit === undefined) console.log("skipped: the first release is not in this clone's history");
 
 Deno.test({
-  name: "a cluster of the first release is upgraded, one node goes back, and then its level rises",
+  name: "a first-release cluster survives an upgrade, a one-node rollback and a level raise",
   ignore: commit === undefined,
   async fn() {
     const dir = Deno.makeTempDirSync({ prefix: "pontoon-release-" });
@@ -45,7 +45,7 @@ Deno.test({
           const key = `key-${writer}-${i % 50}`;
           const headers = { "idempotency-key": `${writer}-${i}` };
           for (let sent = 0;; sent++) {
-            assert(sent < 2000, `nobody takes ${key}`);
+            assert(sent < 2000, `no node accepted ${key}`);
             const to = sent === 0 ? node : cluster.nodes[(i + sent) % 3];
             const body = `${i}`;
             const status = await fetch(`http://${to.http}/key/${key}`, {
@@ -94,12 +94,16 @@ Deno.test({
       const old = await placesAfter(n1, "followed");
       assertEquals([old.tag, old.cursor, old.watchCursor].filter((text) => text.includes(".")), []);
       await until("the level is raised", PATIENCE_MS, async () => (await raise()).status === 200);
-      await until("every node knows", PATIENCE_MS, async () => {
+      await until("every node reports the new level", PATIENCE_MS, async () => {
         const views = await Promise.all(cluster.nodes.map(({ http }) => clusterView(http)));
         return views.every((view) => view?.featureLevel?.level === NEWEST_LEVEL);
       });
       const before = acknowledged;
-      await until("writes go on", PATIENCE_MS, () => Promise.resolve(acknowledged > before + 50));
+      await until(
+        "writes continue",
+        PATIENCE_MS,
+        () => Promise.resolve(acknowledged > before + 50),
+      );
       // Old cursors and ETags are still accepted, and the old SDK accepts the new ones.
       const list = await fetch(`http://${n2.http}/keys?limit=1&cursor=${old.cursor}`);
       assertEquals([list.status, (await list.json()).keys.length], [200, 1]);
@@ -138,7 +142,7 @@ Deno.test({
       assertEquals(
         (await n3.process!.status).code,
         73,
-        "the old program refuses the data directory",
+        "the old version rejects the data directory",
       );
     } finally {
       Deno.removeSync(dir, { recursive: true });

@@ -40,7 +40,7 @@ async function replicasAgree(nodes: readonly TestNode[]): Promise<void> {
   });
 }
 
-Deno.test("a scan is the same from every node, and its cursor outlives a node", async () => {
+Deno.test("every node returns the same scan, and a cursor survives a node crash", async () => {
   await using cluster = TestCluster.start({
     nodes: 4,
     flags: ["--partitions", "4", "--replicas", "3"],

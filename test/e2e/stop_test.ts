@@ -6,7 +6,7 @@ import { TestCluster } from "../support/cluster.ts";
 
 const CLIENTS = 100;
 
-Deno.test("a node asked to stop answers what is in flight, hands over and exits with 0", async () => {
+Deno.test("on SIGTERM a leader completes in-flight requests, transfers leadership and exits with 0", async () => {
   await using cluster = TestCluster.start({ nodes: 3 });
   await cluster.ready();
   const leader = await cluster.leader();
@@ -30,7 +30,7 @@ Deno.test("a node asked to stop answers what is in flight, hands over and exits 
     }
   };
   const clients = Array.from({ length: CLIENTS }, (_, id) => client(id));
-  await until("clients are being answered", 10_000, () => answered > CLIENTS);
+  await until("clients are receiving responses", 10_000, () => answered > CLIENTS);
   const startMs = performance.now();
   const child = leader.process!;
   child.kill("SIGTERM");
@@ -40,13 +40,13 @@ Deno.test("a node asked to stop answers what is in flight, hands over and exits 
   await Promise.all(clients);
   assertEquals(code, 0);
   assertEquals(wrong, []);
-  assert(performance.now() - startMs < 8000, "the stop is bounded");
+  assert(performance.now() - startMs < 8000, "shutdown takes less than 8 s");
   const response = await fetch(`http://${others[0].http}/key/after`, { method: "PUT", body: "x" });
   await response.body?.cancel();
   assertEquals(response.status, 201);
 });
 
-Deno.test("a second process on a data directory says so and exits with 73", async () => {
+Deno.test("a second process on a locked data directory exits with 73", async () => {
   await using cluster = TestCluster.start({ nodes: 1 });
   await cluster.ready();
   const [node] = cluster.nodes;
@@ -55,7 +55,7 @@ Deno.test("a second process on a data directory says so and exits with 73", asyn
   assertMatch(stderr, /^pontoon: Cannot use data directory .*another process holds its lock\n$/);
 });
 
-Deno.test("a taken address is one line and exit code 69", async () => {
+Deno.test("an address in use causes a one-line error and exit code 69", async () => {
   await using cluster = TestCluster.start({ nodes: 1 });
   await cluster.ready();
   const [node] = cluster.nodes;
@@ -69,7 +69,7 @@ Deno.test("a taken address is one line and exit code 69", async () => {
   assertMatch(stderr, /^pontoon: Cannot listen on 127\.0\.0\.1:\d+: .*\n$/);
 });
 
-Deno.test("wrong options are one line and exit code 64, before the data directory is touched", async () => {
+Deno.test("invalid options cause a one-line error and exit code 64 before the data directory is created", async () => {
   await using cluster = TestCluster.start({ nodes: 0 });
   const empty = `${cluster.dir}/empty`;
   Deno.writeFileSync(empty, new Uint8Array(0));

@@ -12,7 +12,7 @@ async function put(node: TestNode, key: string): Promise<number> {
   return response.status;
 }
 
-Deno.test("a node with another peer secret is refused, both sides say so, and the cluster goes on", async () => {
+Deno.test("a node with the wrong peer secret is rejected, both sides log it, and the cluster is unaffected", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pontoon-strangers-" });
   try {
     for (const name of ["ours", "theirs"]) {
@@ -29,7 +29,7 @@ Deno.test("a node with another peer secret is refused, both sides say so, and th
       Deno.readTextFileSync(node.logFile).split("\n")
         .some((line) => message.test(line) && /secret/.test(line));
     let written = 0;
-    await until("the refusal is in both logs", PATIENCE_MS, async () => {
+    await until("both nodes have logged the rejection", PATIENCE_MS, async () => {
       assertEquals(await put(asked, `k${written++}`), 201);
       return says(asked, /refused/) && says(stranger, /secret/);
     });

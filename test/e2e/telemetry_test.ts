@@ -6,7 +6,7 @@ import { TestCluster } from "../support/cluster.ts";
 
 const TIMEOUT_MS = 60_000;
 
-Deno.test("a node sends its requests' spans to a collector", async () => {
+Deno.test("a node exports request spans to a collector", async () => {
   const received: string[] = [];
   const collector = Deno.serve(
     { hostname: "127.0.0.1", port: 0, onListen: () => {} },
@@ -28,7 +28,7 @@ Deno.test("a node sends its requests' spans to a collector", async () => {
     const url = `http://${cluster.nodes[0].http}/key/spanned`;
     const answer = await fetch(url, { method: "PUT", body: "v" });
     await answer.body?.cancel();
-    const spans = await until("a span of the request", TIMEOUT_MS, () => {
+    const spans = await until("the request's span arrives", TIMEOUT_MS, () => {
       return received.find((text) => text.includes("/key/spanned"));
     });
     assertMatch(spans, /pontoon-under-test/);

@@ -69,7 +69,8 @@ async function get(url: string, ca: string, init: RequestInit = {}): Promise<Res
 }
 
 Deno.test({
-  name: "a cluster over TLS serves, replaces certificates and tokens, and refuses strangers",
+  name:
+    "a TLS cluster serves requests, reloads certificates and tokens, and rejects untrusted peers",
   ignore: lacks("openssl"),
   async fn() {
     const certificates = await Certificates.create();
@@ -126,12 +127,12 @@ Deno.test({
     };
     await kv("put", "by-kv", "over TLS");
     assertEquals((await kv("get", "by-kv")).trim(), "over TLS");
-    assert(/n3/.test(await kv("endpoint", "status")), "it asks every node");
+    assert(/n3/.test(await kv("endpoint", "status")), "the command queries every node");
     await kv("backup", `${dir}/tls.kvb`);
     await kv("verify", `${dir}/tls.kvb`, "--cluster");
 
     const second = await issueToken("app");
-    await until("the new token", 5000, async () => await status(second) === 200);
+    await until("the new token is accepted", 5000, async () => await status(second) === 200);
     assertEquals(await status(first), 401);
 
     const serialBefore = await serial(http);
@@ -139,7 +140,7 @@ Deno.test({
     // The key and certificate files are not replaced atomically. The node must survive the
     // mismatch.
     Deno.copyFileSync(`${renewed}.key`, `${node}.key`);
-    await until("a key of another certificate is refused", 10_000, () => {
+    await until("the mismatched key is rejected", 10_000, () => {
       return Deno.readTextFileSync(logFile).includes("the certificates can't be used");
     });
     assertEquals(await status(second), 200);
@@ -147,10 +148,14 @@ Deno.test({
     Deno.copyFileSync(`${renewed}.pem`, `${node}.pem`);
     // For a few milliseconds, while the listeners are replaced, no certificate is served.
     const isNew = (found: string) => found !== "" && found !== serialBefore;
-    await until("the new certificate", 10_000, async () => isNew(await serial(http)));
+    await until(
+      "the API serves the new certificate",
+      10_000,
+      async () => isNew(await serial(http)),
+    );
     assertEquals(await status(second), 200);
     await until(
-      "the new certificate among peers",
+      "the peer port serves the new certificate",
       10_000,
       async () => isNew(await serial(peer, renewed)),
     );
@@ -162,10 +167,10 @@ Deno.test({
     for (const path of [expired, foreign]) {
       const before = refusals();
       await dialWith(peer, path);
-      await until(`${path} is refused and logged`, 10_000, () => refusals() > before);
+      await until(`${path} is rejected and logged`, 10_000, () => refusals() > before);
     }
     assertEquals(await status(second), 200);
-    assert(await status(second, "/key/b", "PUT", "2") === 201, "a write after all that");
+    assert(await status(second, "/key/b", "PUT", "2") === 201, "writes still succeed");
     for (const made of [dir, stranger.dir]) Deno.removeSync(made, { recursive: true });
   },
 });
@@ -195,7 +200,7 @@ async function dialWith(address: string, certificate: string): Promise<void> {
   }).output();
 }
 
-Deno.test("a node serves other machines only with tokens and a peer secret, or when told to", async () => {
+Deno.test("a node does not listen on a public address without usable tokens and a peer secret", async () => {
   await using cluster = TestCluster.start({ nodes: 0 });
   const ports = freePorts(2);
   const refused = async (words: string, ...flags: string[]) => {
@@ -215,7 +220,7 @@ Deno.test("a node serves other machines only with tokens and a peer secret, or w
 });
 
 Deno.test({
-  name: "a certificate for servers only is told of: with it no cluster comes about",
+  name: "a node warns about a server-only certificate, which cannot authenticate it to peers",
   ignore: lacks("openssl"),
   async fn() {
     const certificates = await Certificates.create();
@@ -229,7 +234,7 @@ Deno.test({
       const flags = ["--cert", `${node}.pem`, "--key", `${node}.key`, "--ca", certificates.ca];
       await using cluster = TestCluster.start({ nodes: 1, flags });
       const { logFile } = cluster.nodes[0];
-      await until("the log says it", 60_000, () => {
+      await until("the warning is logged", 60_000, () => {
         return Deno.readTextFileSync(logFile).includes("the certificate is for servers only");
       });
     } finally {

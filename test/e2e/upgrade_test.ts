@@ -18,7 +18,7 @@ const SNAPSHOT_LOG_BYTES = 1024 * 1024;
 
 const commit = earlierCommit();
 // Installing software cannot provide the history, so this is always a skip and never a failure.
-if (commit === undefined) console.log("skipped: no earlier version in the history of this copy");
+if (commit === undefined) console.log("skipped: this clone's history has no earlier version");
 
 /** Writes each kind of value, and enough data to trigger snapshots. */
 async function seed(kv: Kv): Promise<Map<string, unknown>> {
@@ -46,7 +46,7 @@ async function count(kv: Kv, stopped: () => boolean): Promise<number[]> {
       const { value, revision } = await kv.get<number>(`counter-${i}`);
       assertEquals(value ?? 0, counted, `counter-${i}`);
       const result = await kv.set(`counter-${i}`, counted + 1, { ifRevision: revision });
-      assert(result.ok, "nobody else writes it");
+      assert(result.ok, "the counter has no other writer");
       counted++;
       await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
     }
@@ -73,7 +73,7 @@ interface Hashes {
 /** Waits until each partition's replicas report hashes at the same index, and compares them. */
 async function compareStates(nodes: readonly TestNode[]): Promise<void> {
   const compared = new Set<number>();
-  await until("all replicas tell a hash at one index", PATIENCE_MS, async () => {
+  await until("all replicas report a hash at the same index", PATIENCE_MS, async () => {
     const answers = await Promise.all(nodes.map(async ({ http }): Promise<Hashes> => {
       return await (await fetch(`http://${http}/cluster/hash`)).json();
     }));
@@ -114,7 +114,7 @@ Deno.test({
           assertEquals(await putOnce(node), { revision, replayed: true });
           await using own = await connect(node.http);
           for (const [key, value] of values) {
-            assertEquals((await own.get(key)).value, value, `${key} by ${node.name}`);
+            assertEquals((await own.get(key)).value, value, `${key} through ${node.name}`);
           }
         }
       };

@@ -63,7 +63,7 @@ class Follower {
   }
 }
 
-Deno.test("a watch sees every change once and in order, through kills, stops and other nodes", async () => {
+Deno.test("a watch delivers every change once and in order across node stops and crashes", async () => {
   await using cluster = TestCluster.start({
     nodes: 4,
     flags: ["--partitions", "4", "--replicas", "3"],
@@ -72,7 +72,7 @@ Deno.test("a watch sees every change once and in order, through kills, stops and
   const gone = new Set<TestNode>();
   const alive = () => cluster.nodes.filter((node) => !gone.has(node));
   const follower = new Follower(alive);
-  await until("the watch is in place", TIMEOUT_MS, () => follower.placed);
+  await until("the watch is established", TIMEOUT_MS, () => follower.placed);
   const written: string[] = [];
   const put = async (i: number) => {
     await until(`write ${i}`, TIMEOUT_MS, async () => {

@@ -40,7 +40,7 @@ const versions = [...Deno.readDirSync(ROOT)].flatMap(({ name, isDirectory }) =>
 for (const version of versions) {
   const expected = expectedOf(version);
 
-  Deno.test(`a node goes on with a data directory of ${version}, and so do its clients`, async () => {
+  Deno.test(`a node opens a ${version} data directory, serves its data and accepts writes`, async () => {
     const dir = Deno.makeTempDirSync({ prefix: "pontoon-formats-" });
     try {
       unpackFolder(Deno.readFileSync(new URL(`${version}/node.zst`, ROOT)), `${dir}/n1`);
@@ -64,7 +64,7 @@ for (const version of versions) {
     }
   });
 
-  Deno.test(`a backup of ${version} is read and restored`, async () => {
+  Deno.test(`a ${version} backup verifies and restores`, async () => {
     const dir = Deno.makeTempDirSync({ prefix: "pontoon-formats-" });
     try {
       // Work on a copy, because a restore writes its checkpoint next to the file.
@@ -87,7 +87,7 @@ for (const version of versions) {
   });
 }
 
-Deno.test("the fixtures are those that were recorded", () => {
+Deno.test("the fixtures match their recorded digests", () => {
   const digests = versions.toSorted().flatMap((version) =>
     ["backup.kvb", "expected.jsonl", "node.zst"].map((name) => {
       const bytes = Deno.readFileSync(new URL(`${version}/${name}`, ROOT));

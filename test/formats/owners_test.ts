@@ -4,7 +4,7 @@
 import { assertEquals } from "@std/assert";
 import { replayRecordedLog } from "./recorded_log.ts";
 
-Deno.test("documents and owners take effect from their levels on, from the log and an image", () => {
+Deno.test("the LongDocuments and Owners levels take effect when raised, in log and snapshot replay", () => {
   for (const store of replayRecordedLog("owners_v18.jsonl")) {
     const counts = ["comparisons", "reads", "by key", "by session"].map((key) =>
       store.get(key)?.value

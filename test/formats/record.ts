@@ -139,7 +139,7 @@ async function fillLater(node: TestNode, tag: string): Promise<void> {
 }
 
 const [folder] = Deno.args;
-if (folder === undefined) throw new Error("Name the folder of the version");
+if (folder === undefined) throw new Error("Specify the output directory, such as test/formats/v13");
 Deno.mkdirSync(folder, { recursive: true });
 await using cluster = TestCluster.start({
   nodes: 1,

@@ -5,7 +5,7 @@ import { assertEquals } from "@std/assert";
 import { replayRecordedLog } from "./recorded_log.ts";
 
 for (const [version, balance] of [["v15", undefined], ["v16", "90"]]) {
-  Deno.test(`the two-phase commits of ${version} replay from the log and from an image`, () => {
+  Deno.test(`the two-phase commits of ${version} replay from the log and from a snapshot`, () => {
     for (const store of replayRecordedLog(`votes_${version}.jsonl`)) {
       assertEquals(store.get("balance")?.value, balance);
     }

@@ -17,7 +17,7 @@ const seed = givenSeed() ?? Math.floor(Math.random() * 2 ** 31);
 const surfaces = surfacesOf(await record());
 
 for (const surface of surfaces) {
-  Deno.test(`${surface.name}: whatever it is given, it ends in peace or in an error of its own`, async () => {
+  Deno.test(`${surface.name}: every input is accepted or rejected with a documented error`, async () => {
     const endMs = performance.now() + MS_MAX;
     for (let i = 0; i < CASES_MAX && performance.now() < endMs; i++) {
       const random = new SeededRandom(`${seed}/${surface.name}/${i}`);
@@ -30,7 +30,7 @@ for (const surface of surfaces) {
   });
 }
 
-Deno.test("what was found before is not found again", async () => {
+Deno.test("inputs in the regression corpus no longer fail", async () => {
   for (const { name } of Deno.readDirSync(CORPUS)) {
     const surface = surfaces.find((one) => one.name === name.split("-")[0]);
     if (surface === undefined) continue;

@@ -141,7 +141,9 @@ export function httpSurface(): Surface {
       if (given === undefined) return;
       await answered(api, given.request, given.leaves, leaving);
       const { status, text } = await api.put("/key/canary", `${taken}`);
-      if (status !== 200 && status !== 201) throw new Error(`the canary met ${status}: ${text}`);
+      if (status !== 200 && status !== 201) {
+        throw new Error(`the canary write failed with ${status}: ${text}`);
+      }
       const read = await api.get("/key/canary");
       if (read.json.value !== `${taken}`) throw new Error(`the canary lost a write: ${read.text}`);
     },
@@ -179,7 +181,7 @@ async function answered(
   let response: Response | undefined;
   answering.then((answer) => response = answer, () => {});
   for (let i = 0; i < 400 && response === undefined; i++) await api.scheduler.runFor(50);
-  if (response === undefined) throw new Error("no answer within its time");
+  if (response === undefined) throw new Error("no response within the timeout");
   const { status, body } = response;
   if (status === 500) throw new Error(`500: ${await response.text()}`);
   if (status < 200 || status > 599) throw new Error(`status ${status}`);

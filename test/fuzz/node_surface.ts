@@ -189,6 +189,8 @@ async function connect(victim: Victim): Promise<{ transport: Transport; to: stri
   });
   await transport.start("127.0.0.1:0");
   transport.setPeers([{ nodeId, address: peer }]);
-  if (!await linked(transport, nodeId, READY_MS)) throw new Error("the node takes no link");
+  if (!await linked(transport, nodeId, READY_MS)) {
+    throw new Error("the node did not accept the peer link");
+  }
   return { transport, to: nodeId };
 }

@@ -12,7 +12,7 @@ const CASES = 150;
  */
 const CASES_OF: Readonly<Record<string, number>> = { peerdatagrams: 10, leavers: 60 };
 
-Deno.test("noise at a node's ports and links hurts nobody", async () => {
+Deno.test("fuzzed input on a node's ports and links does not affect other clients", async () => {
   const seed = testSeed();
   const surfaces = nodeSurfaces(await record());
   try {

@@ -46,7 +46,7 @@ export async function record(): Promise<Recording> {
       await serve(cluster);
       await cluster.post(cluster.nodes[0], "/cluster/members", { action: "remove", node: "n3" });
       await cluster.until(
-        "n3 is gone",
+        "n3 is removed",
         60_000,
         () => cluster.view(cluster.nodes[0]).members.length === 3,
       );

@@ -46,7 +46,7 @@ export async function judge(
   }
   const tookMs = performance.now() - startedMs;
   if (tookMs <= CASE_MS_MAX) return undefined;
-  const error = new Error(`it took ${Math.round(tookMs)} ms`);
+  const error = new Error(`the case took ${Math.round(tookMs)} ms`);
   return { surface: surface.name, input, error };
 }
 

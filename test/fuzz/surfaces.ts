@@ -156,7 +156,7 @@ function frames({ frames }: Recording): Surface {
         const reader = new FrameReader(4096, 64 * 1024);
         for (let at = 0; at < input.length;) {
           const room = reader.room();
-          if (room.length === 0) throw new Error("no room for what comes next");
+          if (room.length === 0) throw new Error("the reader has no free buffer space");
           const part = input.subarray(at, at + Math.min(room.length, 1 + (at * 7) % 900));
           room.set(part);
           reader.filled(part.length);
@@ -402,16 +402,16 @@ function redisRequests(): Surface {
         const parser = new RequestParser();
         for (let at = 0; at < input.length;) {
           const room = parser.room();
-          if (room.length === 0) throw new Error("no room for what comes next");
+          if (room.length === 0) throw new Error("the parser has no free buffer space");
           if (room.length > REDIS_READ_SIZE_BYTES_MAX + 2 * input.length) {
-            throw new Error("memory for what was only announced");
+            throw new Error("the parser allocated memory for data that was only announced");
           }
           const part = input.subarray(at, at + Math.min(room.length, 1 + (at * 7) % 900));
           room.set(part);
           parser.filled(part.length);
           at += part.length;
           for (let next = parser.next(); next !== undefined; next = parser.next()) {
-            if (next.words.length === 0) throw new Error("a request without a word");
+            if (next.words.length === 0) throw new Error("the parser returned an empty request");
           }
         }
       }),

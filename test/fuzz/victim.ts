@@ -55,16 +55,18 @@ export class Victim {
     const value = `${this.#cases}`;
     const signal = AbortSignal.timeout(ANSWER_MS_MAX);
     const written = await fetch(url, { method: "PUT", body: value, signal });
-    if (!written.ok) throw new Error(`the canary met ${written.status}: ${await written.text()}`);
+    if (!written.ok) {
+      throw new Error(`the canary write failed with ${written.status}: ${await written.text()}`);
+    }
     await written.body?.cancel();
     const read = await fetch(url, { signal });
     if ((await read.json()).value !== value) throw new Error("the canary lost a write");
     const rssBytes = residentBytes(process!.pid);
-    if (rssBytes > RSS_BYTES_MAX) throw new Error(`the node takes ${rssBytes >> 20} MiB`);
+    if (rssBytes > RSS_BYTES_MAX) throw new Error(`the node uses ${rssBytes >> 20} MiB`);
     const bad = Deno.readTextFileSync(logFile).split("\n").find((line) =>
       /TypeError|RangeError|ReferenceError|InvariantError|"level":"error"/.test(line)
     );
-    if (bad !== undefined) throw new Error(`it logged ${bad.slice(0, 400)}`);
+    if (bad !== undefined) throw new Error(`the node logged ${bad.slice(0, 400)}`);
   }
 
   async close(): Promise<void> {

@@ -19,13 +19,13 @@ const parameters = { seed: testSeed(), numRuns: 300 };
 /** A list request in the encoding of Deno's client. */
 const LIST = [0x0a, 0x0c, 0x0a, 2, 2, 0x61, 0x12, 2, 2, 0x62, 0x18, 100, 0x20, 1];
 
-Deno.test("a range as Deno sends it", () => {
+Deno.test("a range from Deno's client is decoded", () => {
   assertEquals(readSnapshotRead(new Uint8Array(LIST)), [
     { start: "\x02a", end: "\x02b", limit: 100, reverse: true },
   ]);
 });
 
-Deno.test("numbers and texts come back as they were written, whatever stands between them", () => {
+Deno.test("varint and bytes fields round-trip in any order", () => {
   const field = fc.tuple(
     fc.integer({ min: 1, max: 500 }),
     fc.oneof(fc.nat({ max: Number.MAX_SAFE_INTEGER }), fc.uint8Array({ maxLength: 300 })),
@@ -47,14 +47,14 @@ Deno.test("numbers and texts come back as they were written, whatever stands bet
   );
 });
 
-Deno.test("a negative int64 and fields that are not known are read as the format says", () => {
+Deno.test("a negative int64 is decoded, and unknown fields are skipped", () => {
   const minusOne = [0x20, ...Array(9).fill(0xff), 1];
   const mutation = [0x0a, 1, 7, ...minusOne, 0x79, 1, 2, 3, 4, 5, 6, 7, 8, 0x7d, 1, 2, 3, 4];
   const { mutations } = readAtomicWrite(new Uint8Array([0x12, mutation.length, ...mutation]));
   assertEquals(mutations.map(({ key, expiresAtMs }) => [key, expiresAtMs]), [["\x07", -1]]);
 });
 
-Deno.test("any bytes are read or refused with a CodecError", () => {
+Deno.test("arbitrary bytes are decoded or rejected with a CodecError", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
       for (const read of [readSnapshotRead, readAtomicWrite, readWatch]) {
@@ -92,7 +92,7 @@ Deno.test("entries are written with key, value, encoding and versionstamp", () =
   ]);
 });
 
-Deno.test("a watch's frame says of every key that it changed: Deno takes others for deleted", () => {
+Deno.test("a watch frame marks every key as changed, because Deno treats unmarked keys as deleted", () => {
   const frame = watchFrame([undefined]);
   assertEquals([...frame], [6, 0, 0, 0, 0x08, 1, 0x12, 2, 0x08, 1]);
 });

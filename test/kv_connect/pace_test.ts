@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { AT_ONCE, Pace } from "../../src/kv_connect/pace.ts";
 
-Deno.test("answers beyond the first ones go in the next turns, in their order", async () => {
+Deno.test("responses beyond the per-turn limit are released in later turns, in order", async () => {
   const deferred: (() => void)[] = [];
   const pace = new Pace({ defer: (run) => (deferred.push(run), { cancel: () => {} }) });
   const gone: number[] = [];

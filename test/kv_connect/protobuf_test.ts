@@ -12,7 +12,7 @@ function int64(value) {
   return new Uint8Array([...bytes, Number(rest)]);
 }
 
-Deno.test("a number field reads as int64, whatever its length", () => {
+Deno.test("a varint of any length is decoded as int64", () => {
   const values = [0n, 1n, 127n, 128n, 2n ** 49n - 1n, 2n ** 49n, 2n ** 53n - 1n, -1n, -(2n ** 63n)];
   for (const value of values) {
     assertEquals([...fieldsOf(int64(value))].map(({ varint }) => varint), [Number(value)]);
@@ -22,7 +22,7 @@ Deno.test("a number field reads as int64, whatever its length", () => {
   assertEquals([field.number, field.bytes], [200, text]);
 });
 
-Deno.test("a message that ends early, or tells an impossible length, is refused", () => {
+Deno.test("a truncated message or an invalid length is rejected", () => {
   const long = int64(-1n).with(0, 1 << 3 | 2);
   for (const bytes of [[8], [8, 0x80], [10, 5, 1], [8, ...Array(10).fill(0xff)], [...long]]) {
     assertThrows(() => [...fieldsOf(new Uint8Array(bytes))], CodecError);

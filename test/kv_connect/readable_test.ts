@@ -24,7 +24,7 @@ function serialize(value) {
 
 const parameters = { seed: testSeed(), numRuns: 100 };
 
-Deno.test("values are served in the format of V8 that all versions of Node read", () => {
+Deno.test("values are served in a V8 format version that Node can read", () => {
   const database = new Database("shop");
   const value = (contentType) =>
     database.entry({ key: "{deno/shop}:k", value: "\xff\x10I\x02", contentType, revision: 1 }, 0)
@@ -33,7 +33,7 @@ Deno.test("values are served in the format of V8 that all versions of Node read"
   assertEquals(value("application/octet-stream"), "\xff\x10I\x02");
 });
 
-Deno.test("random values of V8 are read as what was written", () => {
+Deno.test("random V8-serialized values are decoded correctly", () => {
   const { value } = fc.letrec((tie) => ({
     value: fc.oneof(
       { maxDepth: 3 },
@@ -61,7 +61,7 @@ Deno.test("random values of V8 are read as what was written", () => {
   );
 });
 
-Deno.test("an object that holds itself is read, and bytes that are no value are refused", () => {
+Deno.test("a circular object is decoded, and invalid bytes are rejected", () => {
   const loop = { name: "a" } as Record<string, unknown>;
   loop.self = loop;
   const read = v8ValueOf(new Uint8Array(serialize(loop))) as typeof loop;
@@ -76,7 +76,7 @@ Deno.test("an object that holds itself is read, and bytes that are no value are 
   );
 });
 
-Deno.test("keys as Deno's client encodes them", () => {
+Deno.test("keys in the encoding of Deno's client are decoded", () => {
   // ["a", 1, 300n, -1n, true, bytes 00]
   const encoded = [
     ...[2, 0x61, 0, 0x21, 0xbf, 0xf0, 0, 0, 0, 0, 0, 0],

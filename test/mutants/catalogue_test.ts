@@ -14,10 +14,10 @@ function textOf(file: string): string {
   return Deno.readTextFileSync(new URL(file, ROOT));
 }
 
-Deno.test("every mutant has a name of its own, a property and a target that occurs once", () => {
+Deno.test("every mutant has a unique name, a property and a target that occurs once", () => {
   const names = MUTANTS.map(({ name }) => name);
-  assertEquals(names.length, new Set(names).size, "names repeat");
-  assert(names.length >= 34, `only ${names.length} known bugs`);
+  assertEquals(names.length, new Set(names).size, "duplicate names");
+  assert(names.length >= 34, `only ${names.length} mutants`);
   for (const mutant of MUTANTS) {
     assertMatch(mutant.name, /^[a-z0-9]+(-[a-z0-9]+)*$/);
     assert(mutant.breaks.length > 0, mutant.name);
@@ -25,7 +25,7 @@ Deno.test("every mutant has a name of its own, a property and a target that occu
   }
 });
 
-Deno.test("of every mutant it is known what finds it, or that nothing has yet", () => {
+Deno.test("every mutant has a stored kill, a dedicated test or an entry in open.ts", () => {
   const kills = readKills();
   for (const mutant of MUTANTS) {
     const { name } = mutant;
@@ -33,10 +33,10 @@ Deno.test("of every mutant it is known what finds it, or that nothing has yet", 
     assertEquals(
       known.filter(Boolean).length,
       1,
-      `${name}: a kill, a test, or a place in open.ts`,
+      `${name} needs exactly one of a stored kill, a test, or an entry in open.ts`,
     );
   }
   const names = new Set(MUTANTS.map(({ name }) => name));
   const gone = [...Object.keys(kills), ...Object.keys(OPEN)].filter((name) => !names.has(name));
-  assertEquals(gone, [], "mutants that are gone");
+  assertEquals(gone, [], "entries for mutants that no longer exist");
 });

@@ -23,7 +23,7 @@ function sample() {
     .slice(0, SAMPLE_SIZE);
 }
 
-Deno.test("the simulator finds a sample of the known bugs", async () => {
+Deno.test("the simulator kills a sample of mutants", async () => {
   const tree = MutantTree.create();
   try {
     for (const { mutant, kill } of sample()) {

@@ -15,20 +15,20 @@ import type { Kill } from "./types.ts";
 
 const HELP = `Usage: deno task mutants [options]
 
-Puts each known bug of the catalogue into a copy of the tree and runs the simulator's seeds on it: its stored
-kill first, then seeds 1, 2, …, until a property is broken. Then runs what killed it on the tree without a bug, where
-it may not fail, and stores it in test/mutants/kills.json.
+Applies each mutant in the catalogue to a copy of the source tree and runs the simulator until a
+property is violated: first with the stored kill, then with seeds 1, 2, and so on. The failing
+schedule must then pass on unmutated code, and is stored in test/mutants/kills.json.
 
-  --only NAME       this mutant only; may be given several times
+  --only NAME       run only this mutant; can be repeated
   --seeds N         seeds to try                                          [2000]
-  --minutes M       minutes for each mutant                               [3]
-  --jobs N          mutants at a time
-                    [the machine's cores, fewer where memory doesn't allow for them]
-  --fresh           forget the stored kills of the mutants that are run
-  --list            names, what they break and where they are known from
+  --minutes M       time limit per mutant                                 [3]
+  --jobs N          mutants to run concurrently
+                    [number of cores, limited by memory]
+  --fresh           ignore the stored kills of the selected mutants
+  --list            list the mutants, the properties they break and their origin
   --help
 
-Exit codes: 0 all were killed and the tree without a bug is silent, 1 not so, 64 usage, 130 interrupted.`;
+Exit codes: 0 all were killed with no false alarm, 1 otherwise, 64 usage, 130 interrupted.`;
 
 const EXIT_USAGE = 64;
 const EXIT_INTERRUPTED = 130;
@@ -71,7 +71,7 @@ function readOptions(): Options | undefined {
   }
   const positive = (flag: string, text: string) => {
     const value = Number(text);
-    if (!(value > 0)) throw new Error(`--${flag} takes a positive number: got ${text}`);
+    if (!(value > 0)) throw new Error(`--${flag} must be a positive number: got ${text}`);
     return value;
   };
   return {
@@ -99,7 +99,7 @@ async function tryMutant(
     return { kind, line: `${word.padEnd(8)}  ${mutant.name.padEnd(NAME_WIDTH)}  ${rest}` };
   };
   if (hasOwnTest(mutant)) {
-    return verdict("skipped", "NEEDS", `a test of its own: ${mutant.recipe}`);
+    return verdict("skipped", "NEEDS", `a dedicated test: ${mutant.recipe}`);
   }
   tree.become(mutant);
   const known = fresh ? undefined : readKills()[mutant.name];
@@ -113,7 +113,7 @@ async function tryMutant(
       const { kill } = outcome;
       const alarm = await alarmOf(kill, tree);
       if (alarm !== undefined) {
-        return verdict("alarm", "ALARM", `the tree without the bug: ${alarm}`);
+        return verdict("alarm", "ALARM", `unmutated code also fails: ${alarm}`);
       }
       // A kill by the stored schedule does not measure difficulty, so keep the old seed count.
       const isKnown = known !== undefined && kill.seeds === 1;
@@ -165,7 +165,7 @@ async function main(): Promise<boolean> {
   }
   const { killed, survived, alarm } = counts;
   const tried = killed + survived + alarm;
-  console.log(`${killed} of ${tried} killed; ${alarm} alarms without a bug`);
+  console.log(`${killed} of ${tried} killed; ${alarm} false alarms`);
   return killed === tried;
 }
 

@@ -27,7 +27,7 @@ function copyTests(tree) {
   }
 }
 
-Deno.test("known bugs are found by their tests", async (t) => {
+Deno.test("mutants with a dedicated test are killed by it", async (t) => {
   const tree = MutantTree.create();
   try {
     copyTests(tree);
@@ -41,7 +41,7 @@ Deno.test("known bugs are found by their tests", async (t) => {
           env: { NO_COLOR: "1" },
           signal: AbortSignal.timeout(TIMEOUT_MS),
         }).output();
-        assert(code !== 0, "no test fails");
+        assert(code !== 0, "no test failed");
         // The test must fail on an assertion or an out-of-range read, not because it cannot run.
         assertMatch(
           new TextDecoder().decode(stdout),

@@ -43,5 +43,5 @@ export async function runAttempt(
   if (code === 0) return JSON.parse(last);
   const words = decoder.decode(stderr).trim().split("\n").slice(0, 6).join("\n");
   if (stop?.aborted) return { kind: "broken", reason: "interrupted" };
-  return { kind: "broken", reason: limit.aborted ? "no end within its time" : words };
+  return { kind: "broken", reason: limit.aborted ? "timed out" : words };
 }

@@ -7,7 +7,7 @@ import { TestCluster } from "../../support/cluster.ts";
 
 Deno.env.set("DENO_KV_ACCESS_TOKEN", "any");
 
-Deno.test("import --deno-kv moves a file, and deno list shows it", async () => {
+Deno.test("import --deno-kv copies a file into the cluster, and deno list shows it", async () => {
   const file = Deno.makeTempFileSync({ suffix: ".sqlite3" });
   const values = [
     [["bytes"], new Uint8Array([1, 2])],
@@ -29,7 +29,7 @@ Deno.test("import --deno-kv moves a file, and deno list shows it", async () => {
     await using client = await connect(http);
     const list = client.list({ prefix: "{deno/shop}:\x02session" });
     const [{ ttlMs }] = await Array.fromAsync(list);
-    assert(ttlMs > 500_000 && ttlMs <= 600_000, `it lives ${ttlMs} ms`);
+    assert(ttlMs > 500_000 && ttlMs <= 600_000, `the TTL is ${ttlMs} ms`);
     const listed = await run(["deno", "list", "shop"], { env });
     assertMatch(listed.out, /^\["user",7\] {2}\{"name":"Ada","since":Date\(1970-.*n\}$/m);
     const notOne = await run(["import", "--deno-kv", "deno.json"], { env });

@@ -10,7 +10,7 @@ Deno.env.set("DENO_KV_ACCESS_TOKEN", "any");
 const open = (cluster, node, name = "shop") =>
   Deno.openKv(`http://${cluster.nodes[node].http}/kv/${name}`);
 
-Deno.test("what one node was given, any other one answers, lists and watches", async () => {
+Deno.test("writes through one node are visible to get, list and watch on another", async () => {
   await using cluster = TestCluster.start({ nodes: 3 });
   await cluster.ready();
   using first = await open(cluster, 0);
@@ -41,24 +41,24 @@ Deno.test("what one node was given, any other one answers, lists and watches", a
   assertEquals((await second.get(["number"])).value, 3.5);
   await add(5n, "visits");
   assertEquals((await second.get(["visits"])).value, new Deno.KvU64(7n));
-  await assertRejects(() => add(1), Error, "two numbers of one kind");
+  await assertRejects(() => add(1), Error, "two numbers of the same type");
   using other = await open(cluster, 0, "another");
   assertEquals((await other.get(["visits"])).value, null);
 });
 
-Deno.test("a failing sum undoes its whole operation, and the client throws once", async () => {
+Deno.test("a failing sum aborts the whole atomic operation, and the client throws", async () => {
   await using cluster = TestCluster.start({ nodes: 1 });
   await cluster.ready();
   using kv = await open(cluster, 0);
   await kv.set(["text"], "no number");
   const commit = kv.atomic().set(["before"], 1).sum(["text"], 1n);
-  await assertRejects(() => commit.commit(), Error, "holds no KvU64");
+  await assertRejects(() => commit.commit(), Error, "does not hold a KvU64");
   assertEquals((await kv.get(["before"])).value, null);
   const wrongName = `http://${cluster.nodes[0].http}/kv/no%20name`;
   await assertRejects(() => Deno.openKv(wrongName), TypeError);
 });
 
-Deno.test("sums are exact while the nodes that are not asked are killed one by one", async () => {
+Deno.test("sums are applied exactly once while the other nodes are killed in turn", async () => {
   await using cluster = TestCluster.start({ nodes: 3 });
   await cluster.ready();
   using kv = await open(cluster, 0);
@@ -73,7 +73,7 @@ Deno.test("sums are exact while the nodes that are not asked are killed one by o
   for (const node of [cluster.nodes[1], cluster.nodes[2]]) {
     await cluster.kill(node);
     const before = sums;
-    await until("sums go on without the node", 20_000, () => sums > before + 20n);
+    await until("sums continue without the node", 20_000, () => sums > before + 20n);
     cluster.spawn(node);
     await cluster.ready();
   }

@@ -7,7 +7,7 @@ import { TestCluster } from "../../support/cluster.ts";
 
 Deno.env.set("DENO_KV_ACCESS_TOKEN", "any");
 
-Deno.test("versionstamps rise across a backup and its restore elsewhere", async () => {
+Deno.test("versionstamps increase across a restore into another cluster", async () => {
   const file = `${Deno.makeTempDirSync({ prefix: "pontoon-kvb-" })}/all.kvb`;
   const stamps: string[] = [];
   try {

@@ -117,7 +117,7 @@ export function Confirm(props: { verb: Verb; onBack: () => void; onDone: () => v
   return (
     <div class="confirm">
       <p>{verb.meaning}</p>
-      {failure === "" ? null : <p class="failure" role="alert">Failed: {failure}</p>}
+      {failure === "" ? null : <p class="failure" role="alert">Error: {failure}</p>}
       <div class="actions">
         <button type="button" onClick={props.onBack} disabled={busy}>Back</button>
         <button

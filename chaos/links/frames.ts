@@ -1,5 +1,6 @@
 // Splits the byte stream of a Pontoon peer connection into frames, so that the proxy can duplicate
-// and replay complete frames. Only headers are parsed. See "Frames" in `src/transport/PROTOCOL.md`.
+// and replay complete frames. Only headers are parsed. See "Frames" in
+// `docs/internals/formats/peer-protocol.md`.
 
 export const FRAME_HEADER_BYTES = 12;
 

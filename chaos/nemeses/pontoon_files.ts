@@ -1,6 +1,6 @@
-// Corrupts the WAL and snapshot files of a stopped Pontoon node (see `src/wal/FORMAT.md`). The WAL
-// is corrupted only before the durable mark, where a node can distinguish corruption from a torn
-// tail (invariant: torn-tail-or-corrupt).
+// Corrupts the WAL and snapshot files of a stopped Pontoon node (see
+// `docs/internals/formats/wal.md`). The WAL is corrupted only before the durable mark, where a node
+// can distinguish corruption from a torn tail (invariant: torn-tail-or-corrupt).
 
 import * as fs from "node:fs";
 import { crc32 } from "node:zlib";

@@ -1,4 +1,4 @@
-// Binary encoding of gossip datagrams. `PROTOCOL.md` in this folder describes the layout.
+// Binary encoding of gossip datagrams. The layout is in `docs/internals/formats/peer-protocol.md`.
 
 import { BytesReader, BytesWriter, CodecError } from "../base/codec.ts";
 import type { NodeId } from "../base/ids.ts";

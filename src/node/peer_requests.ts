@@ -111,7 +111,7 @@ class PeerRequest {
 
 /**
  * What nodes ask of each other: of each kind the body, and which node answers it how. The rules for asking stand in
- * transport/PROTOCOL.md.
+ * docs/internals/formats/peer-protocol.md.
  */
 const PEER_REQUESTS: Readonly<
   Record<RequestKind, (request: PeerRequest) => Uint8Array | Promise<Uint8Array>>

@@ -165,7 +165,7 @@ export class SimulatedCluster {
 
   /**
    * Returns true unless the partition has a move whose target voters lack a live majority. Such a
-   * move blocks after promotion until the lost nodes return. See `src/partition/MOVES.md`.
+   * move blocks after promotion until the lost nodes return. See `docs/internals/membership.md`.
    */
   canEndMove(partition: number, alsoDead?: string): boolean {
     const { replicas, move } = this.map.partitions[partition];

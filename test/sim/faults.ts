@@ -188,7 +188,7 @@ export const FAULT_KINDS: readonly FaultKind[] = [
 export interface FaultScene {
   readonly nodes: number;
   readonly partitions: number;
-  /** Whose wall clock may be wrong: one node a run, see README.md. */
+  /** Whose wall clock may be wrong: one node a run, see docs/internals/testing.md. */
   readonly skewed: number;
 }
 

@@ -41,7 +41,7 @@ export const backupDescriptions = {
       headers,
     },
     responses: {
-      200: blocks("The blocks; their layout is in src/backup/FORMAT.md."),
+      200: blocks("The blocks; their layout is in docs/internals/formats/backup.md."),
       ...problems,
       409: problemResponse("leaderless: the partition has a leader."),
       410: problemResponse("The copy is not kept any more."),

@@ -1,5 +1,6 @@
-// `deno task test`: finds the test files, runs each in a process of its own, several at a time, and ends in one line of
-// totals. It must end: every file has a time limit, and so has the whole run.
+// Test runner behind `deno task test` and `deno task test:long`. It runs test files in child
+// processes, several at a time, and prints one line of totals. Every file has a time limit, and so
+// has the whole run.
 
 import { parseArgs } from "node:util";
 import { buildArguments, BUILT_VARIABLE, builtFile, NODE_SCRIPTS } from "./support/node_script.ts";
@@ -28,11 +29,14 @@ Exit codes: 0 all passed, 1 something failed, 64 usage. Outputs are kept in out/
 
 const EXIT_USAGE = 64;
 const CHECK_TIMEOUT_MS = 180_000;
-/** Of the whole run. What has not begun by then counts as failed. */
+/** Time limit of the whole run. Files that have not started by then count as failed. */
 const RUN_TIMEOUT_MS = 45 * 60_000;
 const BUILD_TIMEOUT_MS = 60_000;
 const STILL_RUNNING_MS = 30_000;
-/** In one process: fast files and others. More would save little, and leave a core idle at the end. */
+/**
+ * Maximum number of files that share a process. Larger groups would save little, and would leave a
+ * core idle at the end.
+ */
 const FILES_TOGETHER_MAX = { fast: 16, slow: 6 };
 const TOGETHER_TIMEOUT_MS = 400_000;
 
@@ -43,11 +47,11 @@ interface Options {
   readonly filters: readonly string[];
 }
 
-/** Something to run in one process: a test file, several, or a check. */
+/** The work of one child process: one test file, or a group of files. */
 interface Job {
   readonly name: string;
   readonly alone: boolean;
-  /** What it tells of. */
+  /** The files that the job reports on. */
   readonly paths: readonly string[];
   run(): Promise<FileResult[]>;
 }
@@ -79,13 +83,13 @@ function selectFiles(root: URL, options: Options): TestFile[] {
   );
 }
 
-/** One job for each file or, with `together`, for several of those that may share a process. */
+/** Plans one job per file. With `together`, files that may share a process are grouped. */
 function planFiles(
   files: readonly TestFile[],
   { root, outDir, jobs }: { root: URL; outDir: URL; jobs: number },
   together: boolean,
 ): Job[] {
-  // Files that compute leave the processor to the one that waits for elections and timers.
+  // CPU-bound files run at a lower priority than the file that waits for elections and timers.
   const yields = jobs > 1 && files.some(({ suite }) => suite.alone);
   const optionsOf = ({ alone, urgent = false, timeoutMs }: TestFile["suite"]) => {
     return { root, outDir, timeoutMs, yields: yields && !alone && !urgent };
@@ -115,7 +119,7 @@ function planFiles(
       planned.push({ name: `${paths[0]} and ${paths.length - 1} more`, alone: false, paths, run });
     }
   }
-  // In the order of the files: those that take longest come first.
+  // Keep the order of the files, in which the slowest come first.
   const place = new Map(files.map(({ path }, i) => [path, i]));
   planned.sort((a, b) => place.get(a.paths[0])! - place.get(b.paths[0])!);
   return planned;
@@ -129,7 +133,7 @@ function typeCheck(root: URL): Job {
   return { name, alone: false, paths: [name], run };
 }
 
-/** Builds the nodes' programs, once for all tests that start nodes. Without them they start the source. */
+/** Bundles the node's entry points once for all tests. If that fails, tests start from source. */
 async function buildNodes(root: URL, outDir: URL): Promise<void> {
   const folder = decodeURIComponent(outDir.pathname);
   const built = await Promise.all(NODE_SCRIPTS.map((script) =>
@@ -149,8 +153,8 @@ function notRun(path: string): FileResult {
 }
 
 /**
- * Runs the jobs in order: those that compute `width` at a time and, beside them, those that start processes and wait for
- * them one at a time, or two when nothing is left to compute. With a width of 1 nothing runs beside another.
+ * Runs the jobs in order. Up to `width` CPU-bound jobs run concurrently with one job that starts
+ * processes, or with two once no CPU-bound job is left. A width of 1 runs everything sequentially.
  */
 async function runAll(
   jobs: readonly Job[],
@@ -218,7 +222,7 @@ async function main(args: string[]): Promise<number> {
   const jobs = planFiles(files, places, true);
   if (options.filters.length === 0) jobs.unshift(typeCheck(root));
   let results = await runAll(jobs, options.jobs, endsAtMs);
-  // A busy machine may fail what is not part of the gate.
+  // Files outside the gate can time out on an overloaded machine, so a few are retried.
   const paths = worthSecondRun(
     results.filter(({ path }) => files.some((file) => file.path === path && !file.suite.gate)),
   );

@@ -1,5 +1,5 @@
-// The house rules about which folder may import which, and which may touch the outside world, over every source file;
-// and planted violations, so that a rule which no longer bites is noticed.
+// Checks every source file against the rules for imports between folders and for ambient I/O.
+// Planted violations show that each rule still works.
 
 import { assert, assertEquals } from "@std/assert";
 import { findViolations } from "./support/boundaries.ts";
@@ -35,7 +35,7 @@ for (const folder of ["src", "checker", "chaos"].filter(isThere)) {
     const broken: string[] = [];
     let files = 0;
     for (const path of sourceFiles(folder)) {
-      // A package's tests may look at fixtures and helpers beside them.
+      // The checker's tests may import test helpers.
       if (path.startsWith("checker/test/")) continue;
       files++;
       for (const { line, message } of findViolations(path, read(path))) {

@@ -1,4 +1,4 @@
-// Every link of every page leads to a file that is there, and to a heading that is on it.
+// Checks that every relative link in the Markdown pages points to an existing file and heading.
 
 import { assert, assertEquals } from "@std/assert";
 
@@ -12,13 +12,13 @@ function* pages(folder: string): Generator<string> {
   }
 }
 
-/** The page without its code, in which brackets are no links. */
+/** Returns the text of a page without code, in which brackets are not links. */
 function prose(page: string): string {
   return Deno.readTextFileSync(new URL(page, ROOT)).replaceAll(/^( *)```[^]*?^\1```$/gm, "")
     .replaceAll(/`[^`\n]*`/g, (code) => code.replaceAll(/[()[\]]/g, ""));
 }
 
-/** The names by which a page's headings are linked to. */
+/** Returns the anchors of a page's headings. */
 function anchors(page: string): string[] {
   return [...prose(page).matchAll(/^#+ (.*)$/gm)].map(([, title]) =>
     title.toLowerCase().replaceAll(/[^\p{L}\p{N}_\- ]/gu, "").replaceAll(" ", "-")

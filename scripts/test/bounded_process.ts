@@ -1,19 +1,19 @@
-// Runs one command in a process group of its own, within a time limit, and leaves no process of the group.
-// It must return even if a grandchild keeps the pipes open.
+// Runs a command in a new process group, with a time limit, and kills the group afterwards. It
+// returns even if a grandchild keeps the pipes open.
 
-/** What came of a command. */
+/** The result of a command. */
 export interface Ended {
-  /** Exit code; -1 if the time ran out. */
+  /** The exit code, or -1 after a timeout. */
   readonly code: number;
   readonly timedOut: boolean;
-  /** Standard output and error as they came, cut in the middle above the limit. */
+  /** Standard output and standard error, interleaved. The middle of a long output is dropped. */
   readonly output: string;
   readonly durationMs: number;
 }
 
-/** Kept of the beginning and of the end of an output, each. */
+/** Number of bytes kept from the start of an output, and again from its end. */
 const OUTPUT_SIZE_BYTES_MAX = 1 << 20;
-/** For pipes to drain once the process has ended; a process that still holds them by then has been killed. */
+/** Time allowed for the pipes to drain after the process group has been killed. */
 const DRAIN_MS = 1_000;
 
 const running = new Set<number>();
@@ -22,16 +22,16 @@ function killGroup(pid: number): void {
   try {
     Deno.kill(-pid, "SIGKILL");
   } catch {
-    // The group is empty: all of it has ended.
+    // Every process of the group has already exited.
   }
 }
 
-/** Kills everything that {@link runBounded} started and that still runs. */
+/** Kills every process group that {@link runBounded} started and that is still running. */
 export function killAll(): void {
   for (const pid of running) killGroup(pid);
 }
 
-/** Collects bytes of several streams in order of arrival, with a bound on what is kept. */
+/** Collects the chunks of several streams in arrival order, keeping only the head and the tail. */
 class Output {
   #head: Uint8Array[] = [];
   #headSizeBytes = 0;
@@ -74,7 +74,7 @@ async function drain(
   }
 }
 
-/** Settles with `work`, or after `ms`, whichever is first. */
+/** Waits for `work` for at most `ms`, and returns whether it finished. */
 async function within(work: Promise<unknown>, ms: number): Promise<boolean> {
   const late = Promise.withResolvers<boolean>();
   const timer = setTimeout(late.resolve, ms, false);
@@ -85,12 +85,13 @@ async function within(work: Promise<unknown>, ms: number): Promise<boolean> {
   }
 }
 
-/** How far a process that yields steps back: beside one that does not, it gets about a tenth of a core. */
+/** Niceness of a low-priority process. Under contention it gets about a tenth of a core. */
 const NICENESS = 10;
 /**
- * Starts a command with the runner's priority, or that much below it. Linux may share the processor between sessions first,
- * each process group here being one, and look at niceness only within a session: both are set. The system takes one change
- * of a session's priority each 0.1 s.
+ * Shell script that runs a command with its niceness raised by `$0`. With autogrouping, Linux
+ * divides CPU time between sessions first and applies niceness only within a session. Each child
+ * here is a session, so the script raises both values. The kernel accepts one change of an
+ * autogroup's niceness per 0.1 s, hence the retries.
  */
 const AT_PRIORITY = `exec 3>&2 2> /dev/null
 read -r _ _ own < /proc/$PPID/autogroup && wanted=$((own + $0)) &&
@@ -99,8 +100,8 @@ read -r _ _ own < /proc/$PPID/autogroup && wanted=$((own + $0)) &&
 exec 2>&3 3>&- nice -n "$0" "$@"`;
 
 /**
- * Runs a command to its end or to the end of its time, whichever comes first. Then the whole process group is killed.
- * With `yields` other processes get the processor first.
+ * Runs a command until it exits or times out, then kills its process group. With `yields`, the
+ * command runs at a low priority.
  */
 export async function runBounded(
   command: string,

@@ -1,9 +1,9 @@
-// Reads the JUnit file that `deno test --junit-path` writes. It must count a test with steps by its steps, once.
+// Parses the JUnit report that `deno test --junit-path` writes.
 
 /** One test or test step. */
 export interface TestCase {
   readonly name: string;
-  /** The file that declares it, from where the tests were run. */
+  /** The file that declares the test, relative to the working directory of the run. */
   readonly path: string;
   readonly outcome: "passed" | "failed" | "skipped";
   readonly durationMs: number;
@@ -19,7 +19,7 @@ function unescapeXml(text: string): string {
   });
 }
 
-/** Every `testcase` of the file, steps (named `test > step`) included. */
+/** Returns every `testcase` element, including steps, which are named `test > step`. */
 function readCases(xml: string): TestCase[] {
   const cases: TestCase[] = [];
   for (const [, attributes, body] of xml.matchAll(/<testcase ([^>]*)>([^]*?)<\/testcase>/g)) {
@@ -39,8 +39,8 @@ function readCases(xml: string): TestCase[] {
 }
 
 /**
- * The tests of a JUnit file. A test that has steps stands for them and is left out, unless it failed and none of its
- * steps did.
+ * Returns the tests of a JUnit report. A test with steps is counted by its steps. The test itself
+ * is included only if it failed although none of its steps did.
  */
 export function parseJunit(xml: string): TestCase[] {
   const cases = readCases(xml);

@@ -1,5 +1,6 @@
-// Ends the test runner on a signal or when the process that started it is gone, and takes its children along.
-// Must never end a run on a guess: unlike the cluster's runner, it doesn't infer an interrupt from a shell's sleep.
+// Stops the test runner and its children on a signal, or when its parent process exits. Unlike the
+// cluster launcher, it does not infer an interrupt from a sleeping shell, because a wrong guess
+// would abort a test run.
 
 import { watchLauncher } from "../cluster/ancestors.ts";
 import { killAll } from "./bounded_process.ts";
@@ -7,7 +8,7 @@ import { killAll } from "./bounded_process.ts";
 const POLL_MS = 1_000;
 const EXIT_INTERRUPTED = 130;
 
-/** From here on, a signal or the loss of the parent process kills all running tests and ends this process. */
+/** Installs the handlers that kill all running tests and exit. */
 export function endWithParent(): void {
   const end = (cause: string) => {
     killAll();

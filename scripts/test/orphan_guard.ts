@@ -1,11 +1,11 @@
-// Loaded before every test file: ends the file's process, and all it started, once the test runner is gone. The
-// runner ends its children itself wherever it can; it can't on SIGKILL.
+// Preloaded into every test process. It kills the process and its descendants once the test runner
+// has exited, which covers the case that the runner gets SIGKILL and cannot clean up.
 
 const POLL_MS = 1_000;
 
 const runnerPid = Deno.ppid;
 const timer = setInterval(() => {
-  // Every test file runs as the leader of a process group of its own.
+  // Every test process is the leader of its process group.
   if (Deno.ppid !== runnerPid) Deno.kill(-Deno.pid, "SIGKILL");
 }, POLL_MS);
 Deno.unrefTimer(timer);

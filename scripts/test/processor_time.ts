@@ -1,11 +1,11 @@
-// How much of the processors this process's children have used, except those whose end was not awaited.
+// Measures the CPU time of this process's children. Only children that were awaited are counted.
 
 const TICK_MS = 10;
 
-/** User and system time of all children that have ended, and of theirs; undefined where the system does not tell. */
+/** Returns the user and system time of all exited descendants, or undefined if not on Linux. */
 export async function childrenMs(): Promise<number | undefined> {
   if (Deno.build.os !== "linux") return undefined;
-  // The shell reads what Deno would want all permissions for.
+  // Deno requires all permissions to read /proc, so a shell reads the file instead.
   const { stdout } = await new Deno.Command("sh", { args: ["-c", "cat /proc/$PPID/stat"] })
     .output();
   const stat = new TextDecoder().decode(stdout);

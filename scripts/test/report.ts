@@ -1,5 +1,5 @@
-// Puts results into words: a line per file as it ends, where the time went, what was skipped and why, the totals.
-// Pure: it returns lines and prints nothing.
+// Formats test results: one line per file, the slowest folders and files, the skipped tests with
+// their reasons, and the totals. The functions return lines and print nothing.
 
 import type { FileResult } from "./run_file.ts";
 
@@ -20,7 +20,7 @@ function foldersOf(results: readonly FileResult[]): [string, number, number][] {
   return [...folders.values()].sort((a, b) => b[1] - a[1]);
 }
 
-/** The line for a file that has ended, and for a failed one its output. */
+/** Returns the result line of a file, followed by its output if it failed. */
 export function describeFile(result: FileResult): string[] {
   const parts = [`${result.passed} passed`];
   if (result.failed > 0) parts.push(`${result.failed} failed`);
@@ -36,7 +36,7 @@ export function describeFile(result: FileResult): string[] {
   return [line, ...(cut > 0 ? [`    … ${cut} lines before these`] : []), ...shown];
 }
 
-/** Everything that is said at the end; the last line is `N passed, N failed, N skipped`. */
+/** Returns the final summary. Its last line is `N passed, N failed, N skipped`. */
 export function summarize(
   results: readonly FileResult[],
   { wallMs, processorMs }: { wallMs: number; processorMs?: number },

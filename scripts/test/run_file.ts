@@ -1,22 +1,22 @@
-// Runs one test file in a process of its own and says what came of it. A file that does not load, runs out of time,
-// dies or declares nothing has failed: no way of ending may look like success by silence.
+// Runs test files in a child process and counts their results. A file that fails to load, times
+// out, crashes or declares no test counts as failed, so that silence never looks like success.
 
 import { type Ended, runBounded } from "./bounded_process.ts";
 import { parseJunit, type TestCase } from "./junit.ts";
 
-/** What came of one file, or of one check of the whole repository. */
+/** The result of one test file. */
 export interface FileResult {
   readonly path: string;
   readonly passed: number;
   readonly failed: number;
   readonly skipped: number;
   readonly durationMs: number;
-  /** Names of what failed. */
+  /** Names of the failed tests. */
   readonly failures: readonly string[];
-  /** `needs …` of each skip that named its reason. */
+  /** The `needs …` reason of each skipped test that printed one. */
   readonly needs: readonly string[];
   readonly output: string;
-  /** It failed at first, of this, and passed when it was run again. */
+  /** The tests that failed in the first run of a file that passed when retried. */
   readonly flaky?: readonly string[];
 }
 
@@ -39,9 +39,9 @@ function readReport(path: URL): TestCase[] {
 }
 
 /**
- * Counts a file's tests from what its process left. Pure, so that each way of ending can be tested.
+ * Counts a file's tests from its JUnit report, exit code and output.
  *
- * @param required a lacking program is a failure, not a skip
+ * @param required whether a missing program is a failure rather than a skip
  */
 export function judge(
   path: string,
@@ -53,7 +53,7 @@ export function judge(
     cases.filter((test) => test.outcome === outcome).length;
   const failures = cases.filter((test) => test.outcome === "failed").map((test) => test.name);
   const needs = needsIn(ended.output);
-  // A test may be marked as ignored, or say what it lacks and return; some do both.
+  // A test can be marked as ignored, print what it lacks and return, or do both.
   const said = required ? 0 : Math.max(0, needs.length - count("skipped"));
   const skipped = count("skipped") + Math.min(said, count("passed"));
   if (ended.timedOut) {
@@ -79,14 +79,14 @@ export function judge(
 
 export interface RunFileOptions {
   readonly root: URL;
-  /** Ends in a slash. */
+  /** The folder for logs and reports. Its URL ends with a slash. */
   readonly outDir: URL;
   readonly timeoutMs: number;
-  /** Other processes get the processor first. */
+  /** Whether the process runs at a low priority. */
   readonly yields?: boolean;
 }
 
-/** Runs one module in a process of its own; its output and JUnit file are kept below `outDir`, by `name`. */
+/** Runs one module in a child process, and saves its log and JUnit report in `outDir` as `name`. */
 async function runModule(
   module: string,
   name: string,
@@ -95,11 +95,11 @@ async function runModule(
   const junit = new URL(`${name}.xml`, options.outDir);
   await Deno.remove(junit).catch(() => {});
   const ended = await runBounded(Deno.execPath(), {
-    // Not --quiet: that would swallow what tests print, the reasons for skips among it.
+    // `--quiet` would hide what tests print, including their reasons for skipping.
     args: [
       "test",
       "--no-check",
-      // All permissions: tests start processes anyway, and files below /dev are open to nothing less.
+      // Tests start processes anyway, and opening files under /dev requires all permissions.
       "--allow-all",
       "--preload=scripts/test/orphan_guard.ts",
       `--junit-path=${junit.pathname}`,
@@ -120,10 +120,11 @@ export async function runTestFile(path: string, options: RunFileOptions): Promis
 }
 
 /**
- * Runs files in one process, where what they have in common is loaded and compiled once. Unless all is well they are run
- * again one by one, and that counts: a failure then stands with its own file's output.
+ * Runs several files in one process, so that shared modules are loaded and compiled once. After any
+ * failure or skip, the files are rerun one by one and those results count, so that each failure is
+ * reported with the output of its file.
  *
- * @param name of the module that is written to `outDir` for them
+ * @param name the name of the module that is generated in `outDir` to import the files
  */
 export async function runTogether(
   paths: readonly string[],

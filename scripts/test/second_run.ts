@@ -1,18 +1,22 @@
-// Which failed files are run a second time, and what both runs come to. A busy machine can fail a test that waits for
-// real processes; a defect fails it again, or fails many. Pure. Whatever needed a second run is named as flaky.
+// Decides which failed test files are retried, and merges the results of both runs. An overloaded
+// machine can fail a test that waits for real processes, whereas a defect fails again or fails many
+// files. A file that needed a retry is reported as flaky.
 
 import type { FileResult } from "./run_file.ts";
 
-/** Where more files failed it was not the machine. */
+/** If more files than this fail, load is not the cause, and none is retried. */
 export const SECOND_RUNS_MAX = 3;
 
-/** The paths to run again; empty where there are none or too many. */
+/** Returns the paths to retry. The list is empty if no file failed or too many did. */
 export function worthSecondRun(results: readonly FileResult[]): string[] {
   const failed = results.filter((result) => result.failed > 0);
   return failed.length > SECOND_RUNS_MAX ? [] : failed.map(({ path }) => path);
 }
 
-/** The first results, with those that passed the second time in place of their failures. */
+/**
+ * Returns the first results, with each file that passed its retry marked as flaky instead of
+ * failed.
+ */
 export function withSecondRuns(
   first: readonly FileResult[],
   second: readonly FileResult[],

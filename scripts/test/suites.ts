@@ -1,25 +1,27 @@
-// Finds the test files and says how each is run: beside what, for how long, in the gate or not.
-// A file under one of the roots that no suite names is run all the same, with the cautious defaults.
+// Finds the test files and assigns each to a suite, which sets its scheduling, its time limit and
+// whether it is part of the pre-commit gate. A file that no suite lists gets cautious defaults.
 
-/** How the test files below one folder are run. */
+/** The settings for one test file, or for all test files under a folder. */
 export interface Suite {
-  /** Path of a folder or file from the repository's root. */
+  /** The path of a folder or file, relative to the repository root. */
   readonly path: string;
-  /** Part of the gate: neither starts processes nor takes long. */
+  /** Whether `deno task ok` runs the files. Such files are fast and start no processes. */
   readonly gate: boolean;
-  /** It starts processes and waits for elections: one such file at a time, beside one that computes. */
+  /** Whether the files start nodes and wait for elections. Only one such file runs at a time. */
   readonly alone: boolean;
-  /** What it starts must not be starved, though it runs beside others: it has a few seconds to show what it does. */
+  /** Whether the files keep normal priority, because their child processes have short deadlines. */
   readonly urgent?: boolean;
-  /** May run in one process with others that do: it changes nothing there that they could see. */
+  /**
+   * Whether the files can share a process with other files, because they change no global state.
+   */
   readonly shares: boolean;
-  /** After this long a file is killed and counts as failed. */
+  /** The time after which a file is killed and counts as failed. */
   readonly timeoutMs: number;
 }
 
-/** One test file and the suite it falls under. */
+/** A test file and its suite. */
 export interface TestFile {
-  /** From the repository's root, with forward slashes. */
+  /** The path relative to the repository root, with forward slashes. */
   readonly path: string;
   readonly suite: Suite;
 }
@@ -27,16 +29,18 @@ export interface TestFile {
 /** Folders that are searched for `*_test.ts`. */
 export const TEST_ROOTS: readonly string[] = ["test", "checker", "src", "chaos"];
 
-/** Files with a limit up to this are quick: many of them run in one process. */
+/** Files with a time limit up to this value are grouped into larger shared processes. */
 export const QUICK_TIMEOUT_MS = 120_000;
 
 const UNIT = { gate: true, alone: false, shares: true, timeoutMs: QUICK_TIMEOUT_MS } as const;
-/** As these, but seconds of a processor each: the gate does without them. */
+/** Unit tests that take seconds of CPU time each, and are therefore left out of the gate. */
 const DEAR = { ...UNIT, gate: false } as const;
 const LONG = { gate: false, alone: false, shares: false, timeoutMs: 240_000 } as const;
 const PROCESSES = { gate: false, alone: true, shares: false, timeoutMs: 240_000 } as const;
 
-/** The most specific path wins. Those that take longest come first, so that no core idles at the end. */
+/**
+ * The longest matching path wins. The slowest files come first, so that no core idles at the end.
+ */
 export const SUITES: readonly Suite[] = [
   { path: "test/chaos/campaign_test.ts", ...PROCESSES },
   { path: "test/chaos/nemeses_test.ts", ...PROCESSES },
@@ -46,7 +50,7 @@ export const SUITES: readonly Suite[] = [
   { path: "test/chaos/signals_test.ts", ...PROCESSES },
   { path: "test/chaos/systems_test.ts", ...PROCESSES },
   { path: "test/chaos/netns_test.ts", ...PROCESSES },
-  // These start processes, but do not mind a busy machine.
+  // These files start processes, but tolerate a loaded machine.
   { path: "test/scripts/npm_package_test.ts", ...LONG, timeoutMs: 600_000 },
   { path: "test/chaos/maelstrom_python_test.ts", ...LONG },
   { path: "test/chaos/maelstrom_test.ts", ...LONG },
@@ -126,7 +130,7 @@ export const SUITES: readonly Suite[] = [
 
 const UNNAMED: Suite = { path: "", ...PROCESSES };
 
-/** The suite of the longest path that holds `path`. */
+/** Returns the suite with the longest path that contains `path`. */
 export function suiteOf(path: string, suites: readonly Suite[] = SUITES): Suite {
   let found = UNNAMED;
   for (const suite of suites) {
@@ -145,10 +149,10 @@ function* walk(root: URL, path: string): Generator<string> {
 }
 
 /**
- * All test files below the roots, in the order to start them: those that may share the machine first, each group in
- * the order of its suites.
+ * Returns all test files in start order: first the files that can run concurrently, then the files
+ * that run alone, each in the order of `SUITES`.
  *
- * @param root the repository's root, ending in a slash
+ * @param root the URL of the repository root, ending with a slash
  */
 export function findTestFiles(root: URL): TestFile[] {
   const files: TestFile[] = [];

@@ -1,9 +1,10 @@
-// One browser for all tests of a process: its start takes as much time as most of what is done with it.
+// Shares one Chromium instance between the tests of a process, because starting it takes as long as
+// most tests.
 
 import { type Browser, type BrowserContextOptions, chromium, type Page } from "playwright-core";
 import { findProgram, lacks } from "./needs.ts";
 
-/** For tests that need a browser. Playwright keeps a process and its pipes until they have ended by themselves. */
+/** Options for browser tests. The sanitizers are off because Playwright closes its pipes late. */
 export const browserTest = {
   ignore: lacks("chromium"),
   sanitizeOps: false,
@@ -14,7 +15,7 @@ let started: Promise<Browser> | undefined;
 
 Deno.test.afterAll(async () => await (await started)?.close());
 
-/** Opens a window that shares nothing with others, and closes it with all its pages after `use`. */
+/** Runs `use` with a page in an isolated browser context, and closes the context afterwards. */
 export async function withWindow(
   options: BrowserContextOptions,
   use: (page: Page) => Promise<void>,

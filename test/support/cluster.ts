@@ -1,5 +1,6 @@
-// Starts Pontoon clusters for benchmarks and end-to-end tests: one process a node, each ended by process
-// id and, whatever happens, by its lifeline. Knows nodes by flags, HTTP and signals only.
+// Starts clusters of real node processes for benchmarks and end-to-end tests. Nodes are controlled
+// only through flags, HTTP and signals. Each is killed by process ID, and also exits when its
+// standard input closes (`--lifeline`), so that none outlives a crashed test.
 
 import { existsSync } from "node:fs";
 import { NODE_V8_FLAGS } from "../../scripts/support/node_flags.ts";
@@ -8,7 +9,7 @@ import { freePorts } from "../../scripts/support/ports.ts";
 import { until } from "../../scripts/support/wait.ts";
 import type { ClusterView } from "../../src/node/service.ts";
 
-/** What `deno task node` allows a node, without its data directory and addresses. */
+/** The V8 flags and permissions of a node process. */
 const NODE_PERMISSIONS = [
   NODE_V8_FLAGS,
   "--allow-read",
@@ -25,35 +26,39 @@ export interface TestNode {
   readonly name: string;
   readonly http: string;
   readonly peer: string;
-  /** Ports for clients of Redis, plain ones and those for clusters; open if the cluster was started with `redis`. */
+  /** The plain and the cluster-mode Redis port. They are open if the `redis` option is set. */
   readonly redis: { readonly plain: number; readonly cluster: number };
   readonly dataDir: string;
   readonly logFile: string;
   process: Deno.ChildProcess | undefined;
-  /** Folder with the built version that it runs from its next start on, if not this one. */
+  /** The checkout that the node runs at its next start. The default is this checkout. */
   checkout?: string;
 }
 
 export interface TestClusterOptions {
   readonly nodes: number;
-  /** Parent of the data directories; a temporary one beside the system's others if absent. */
+  /** The parent of the data directories. The default is a new temporary directory. */
   readonly dir?: string;
-  /** Data partitions; 1 unless said otherwise, so that what is looked at is one group. */
+  /**
+   * The number of data partitions. The default is 1, so that a test observes a single Raft group.
+   */
   readonly partitions?: number;
   readonly flags?: readonly string[];
-  /** Flags of one node, by name. */
+  /** Returns additional flags for the node with the given name. */
   readonly nodeFlags?: (name: string) => readonly string[];
-  /** Added to the environment of the nodes. */
+  /** Additional environment variables of the nodes. */
   readonly env?: Readonly<Record<string, string>>;
-  /** Script to run instead of src/main.ts, and arguments before the node's flags. */
+  /**
+   * A script to run instead of src/main.ts, followed by arguments that precede the node's flags.
+   */
   readonly main?: readonly string[];
-  /** Folder with the built version that all nodes run at first, if not this one. */
+  /** The checkout that all nodes run initially. The default is this checkout. */
   readonly checkout?: string;
-  /** Every node takes clients of Redis. */
+  /** Whether the nodes open their Redis ports. */
   readonly redis?: boolean;
 }
 
-/** Writes what comes as it comes; a piped stream would hold lines back. */
+/** Writes each chunk to the log as it arrives. Piping the stream would buffer lines. */
 async function keepLog(stream: ReadableStream<Uint8Array>, log: Deno.FsFile): Promise<void> {
   for await (const chunk of stream) log.writeSync(chunk);
   log.close();
@@ -65,7 +70,7 @@ export class TestCluster implements AsyncDisposable {
   readonly dir: string;
   readonly #options: TestClusterOptions;
   readonly #ownsDir: boolean;
-  /** The first nodes, for `--initial`. */
+  /** The value of `--initial`. */
   readonly #initial: string;
 
   private constructor(options: TestClusterOptions) {
@@ -80,19 +85,19 @@ export class TestCluster implements AsyncDisposable {
     this.#initial = this.nodes.map(({ name, peer }) => `${name}=${peer}`).join(",");
   }
 
-  /** Starts all nodes; does not wait for them to be ready. */
+  /** Starts all nodes, without waiting for them to become ready. */
   static start(options: TestClusterOptions): TestCluster {
     const cluster = new TestCluster(options);
     for (const node of cluster.nodes) cluster.spawn(node);
     return cluster;
   }
 
-  /** Starts a node's process (again). */
+  /** Starts or restarts a node's process. */
   spawn(node: TestNode, extra: readonly string[] = []): void {
     const log = Deno.openSync(node.logFile, { create: true, append: true });
     const root = node.checkout ?? ROOT;
     const args = ["run", "--quiet", "--config", `${root}/deno.json`, ...NODE_PERMISSIONS];
-    // Benchmarks are given checkouts in which nothing was built.
+    // A checkout given to a benchmark may have no bundle.
     const built = builtFile(`${root}/`, "src/main.ts");
     const main = node.checkout === undefined
       ? this.#options.main ?? MAIN
@@ -118,7 +123,7 @@ export class TestCluster implements AsyncDisposable {
     node.process = child;
   }
 
-  /** Starts a node that is not one of the first and joins by `seed`. */
+  /** Starts an additional node that joins the cluster through `seed`. */
   join(name: string, seed: TestNode): TestNode {
     const node = this.#nodeAt(name, freePorts(4));
     this.nodes.push(node);
@@ -139,7 +144,7 @@ export class TestCluster implements AsyncDisposable {
     };
   }
 
-  /** Runs a node that is expected to end by itself, on addresses of its own. */
+  /** Runs a node on fresh ports until it exits, for tests of startup failures. */
   async runOnce(flags: readonly string[]): Promise<{ code: number; stderr: string }> {
     const [http, peer] = freePorts(2);
     const args = ["run", "--quiet", "--config", CONFIG, ...NODE_PERMISSIONS, ...MAIN];
@@ -154,7 +159,7 @@ export class TestCluster implements AsyncDisposable {
     return { code, stderr: new TextDecoder().decode(stderr) };
   }
 
-  /** SIGKILL; resolves when the process is gone. */
+  /** Sends SIGKILL and waits for the process to exit. */
   async kill(node: TestNode): Promise<void> {
     const child = node.process;
     if (child === undefined) return;
@@ -162,7 +167,7 @@ export class TestCluster implements AsyncDisposable {
     try {
       child.kill("SIGKILL");
     } catch {
-      // It ended by itself.
+      // The process has already exited.
     }
     await child.status;
   }
@@ -171,7 +176,7 @@ export class TestCluster implements AsyncDisposable {
     node.process?.kill(signal);
   }
 
-  /** Waits until every running node is ready; on a machine that is busy with everything else, that takes its time. */
+  /** Waits until every running node is ready. The timeout allows for a loaded machine. */
   async ready(timeoutMs = 60_000): Promise<void> {
     for (const node of this.nodes) {
       if (node.process === undefined) continue;
@@ -179,7 +184,7 @@ export class TestCluster implements AsyncDisposable {
     }
   }
 
-  /** The node that leads `partition`, as the others tell. */
+  /** Waits until a node reports a running leader of `partition`, and returns that leader. */
   leader(partition = 1, timeoutMs = 30_000): Promise<TestNode> {
     return until(`partition ${partition} has a leader`, timeoutMs, async () => {
       for (const node of this.nodes) {
@@ -194,7 +199,7 @@ export class TestCluster implements AsyncDisposable {
     });
   }
 
-  /** The node that leads the partition of `key`. */
+  /** Returns the leader of the partition that holds `key`. */
   async leaderOf(key: string): Promise<TestNode> {
     const partition = await until(`the partition of ${key} answers`, 20_000, async () => {
       const node = this.nodes.find(({ process }) => process !== undefined)!;
@@ -211,7 +216,7 @@ export class TestCluster implements AsyncDisposable {
       try {
         node.process?.kill("SIGCONT");
       } catch {
-        // Not running.
+        // The process has already exited.
       }
       await this.kill(node);
     }));
@@ -240,20 +245,20 @@ export async function isReady(http: string): Promise<boolean> {
   }
 }
 
-/** User and system time that a process has used, all its threads, ms (Linux, 100 ticks a second). */
+/** Returns the CPU time of all threads of a process in ms. Linux only, at 100 ticks per second. */
 export function cpuMs(pid: number): number {
   const stat = Deno.readTextFileSync(`/proc/${pid}/stat`);
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
   return (Number(fields[11]) + Number(fields[12])) * 10;
 }
 
-/** Resident set of a process in bytes (Linux). */
+/** Returns the resident set size of a process in bytes. Linux only. */
 export function residentBytes(pid: number): number {
   const status = Deno.readTextFileSync(`/proc/${pid}/status`);
   return Number(/VmRSS:\s+(\d+) kB/.exec(status)?.[1] ?? NaN) * 1024;
 }
 
-/** Peak resident set of a process in bytes (Linux). */
+/** Returns the peak resident set size of a process in bytes. Linux only. */
 export function peakResidentBytes(pid: number): number {
   const status = Deno.readTextFileSync(`/proc/${pid}/status`);
   return Number(/VmHWM:\s+(\d+) kB/.exec(status)?.[1] ?? NaN) * 1024;

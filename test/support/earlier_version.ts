@@ -1,4 +1,4 @@
-// An earlier version of this program, out of the repository's own history, to run beside this one.
+// Checks out and builds an earlier release from the git history, for upgrade tests.
 
 import { buildArguments, builtFile } from "../../scripts/support/node_script.ts";
 
@@ -6,11 +6,11 @@ const ROOT = decodeURIComponent(new URL("../../", import.meta.url).pathname);
 /** The latest release. */
 const RELEASE = "02ef80b9";
 
-/** What git says; undefined where it refuses, or is not there. */
+/** Runs git and returns its output, or undefined if it fails or is not installed. */
 function git(args: readonly string[], env: Record<string, string> = {}): string | undefined {
   try {
     const { success, stdout } = new Deno.Command("git", {
-      // The owner of the files may be another one than who runs the tests.
+      // The tests may run as a different user than the one who owns the clone.
       args: ["-c", "safe.directory=*", "-C", ROOT, ...args],
       env,
       stderr: "null",
@@ -21,7 +21,7 @@ function git(args: readonly string[], env: Record<string, string> = {}): string 
   }
 }
 
-/** The whole name of a commit; undefined where the history does not reach so far, or this is no clone. */
+/** Resolves a commit name to its full hash. Returns undefined if the commit is not available. */
 export function commitNamed(name: string): string | undefined {
   return git(["rev-parse", "--verify", `${name}^{commit}`]);
 }
@@ -34,9 +34,9 @@ export function earlierCommit(): string | undefined {
   return commitNamed(Deno.env.get("PONTOON_EARLIER") || RELEASE);
 }
 
-/** Lays the files of `commit` out below `dir`, which exists, and builds the node. */
+/** Writes the files of `commit` into the existing directory `dir`, and bundles the node. */
 export function layOut(commit: string, dir: string): void {
-  // An index of its own: the clone's is not touched.
+  // A separate index file leaves the clone's index untouched.
   const env = { GIT_INDEX_FILE: `${dir}/.index` };
   const done = git(["read-tree", commit], env) !== undefined &&
     git(["checkout-index", "--all", `--prefix=${dir}/`], env) !== undefined;

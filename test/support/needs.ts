@@ -1,9 +1,9 @@
-// Things that some tests need and not every machine has. A lack must never pass unnoticed: it is printed in the
-// form that the test runner counts as a skip, and with PONTOON_TEST_REQUIRE=1 it is a failure.
+// Detects optional programs and data that some tests need. A missing one is printed in the form
+// that the test runner counts as a skip. With PONTOON_TEST_REQUIRE=1 it is a failure.
 
 const ROOT = new URL("../../", import.meta.url);
 
-/** Name of a need -> the program to look for and the Debian package that holds it. */
+/** The executable and the Debian package of each optional program. */
 const PROGRAMS = {
   chromium: { program: "chromium", apt: "chromium" },
   etcd: { program: "etcd", apt: "etcd-server" },
@@ -23,19 +23,21 @@ const PROGRAMS = {
 export const SYSTEM_PYTHON = "/usr/bin/python3";
 const REDIS_PY = { path: "/usr/lib/python3/dist-packages/redis", apt: "python3-redis" } as const;
 
-/** A program, the Python client of Redis, or the folder of shared data. */
+/** A program, the Python Redis client, or the folder of conformance data. */
 export type Need = keyof typeof PROGRAMS | "redis-py" | "../shared";
 
-/** The Debian packages of all programs that tests may need, sorted; but Node, which `npx` came with. */
+/**
+ * The sorted Debian packages of all optional programs, except Node, which `npx` already implies.
+ */
 export const APT_PACKAGES: readonly string[] = [...Object.values(PROGRAMS), REDIS_PY].map((
   { apt },
 ) => apt)
   .filter((apt) => apt !== PROGRAMS.node.apt).sort();
 
-/** Where Debian keeps what an ordinary user's PATH leaves out. */
+/** Folders in which Debian installs programs that are not on an ordinary user's PATH. */
 const SYSTEM_FOLDERS = ["/usr/sbin", "/sbin", ...postgresFolders()];
 
-/** Each version of its server has a folder. */
+/** Returns the `bin` folder of each installed PostgreSQL version. */
 function postgresFolders(): string[] {
   const all = "/usr/lib/postgresql";
   return isThere(all) ? [...Deno.readDirSync(all)].map(({ name }) => `${all}/${name}/bin`) : [];
@@ -50,14 +52,16 @@ function isThere(path: string): boolean {
   }
 }
 
-/** Full path of a program, or undefined where it is not installed. */
+/** Returns the full path of a program, or undefined if it is not installed. */
 export function findProgram(name: string): string | undefined {
   const folders = (Deno.env.get("PATH") ?? "").split(":").concat(SYSTEM_FOLDERS);
   return folders.filter((folder) => folder !== "").map((folder) => `${folder}/${name}`)
     .find(isThere);
 }
 
-/** Where conformance data is: PONTOON_SHARED, or `../shared` beside the repository. No slash at its end. */
+/**
+ * Returns the folder of conformance data, without a trailing slash: PONTOON_SHARED or `../shared`.
+ */
 export function sharedDir(): string {
   return Deno.env.get("PONTOON_SHARED") ??
     decodeURIComponent(new URL("../shared", ROOT).pathname);
@@ -77,10 +81,10 @@ function reasonOf(need: Need): string | undefined {
 }
 
 /**
- * Whether something is lacking, for a test's `ignore`: `Deno.test({ name, ignore: lacks("etcd"), fn })`.
+ * Returns whether a need is missing, for use as `Deno.test({ name, ignore: lacks("etcd"), fn })`.
  *
  * @returns true after printing `skipped: needs X (apt-get install Y)`
- * @throws instead, where PONTOON_TEST_REQUIRE=1, so that the file fails to load
+ * @throws if the need is missing and PONTOON_TEST_REQUIRE=1, so that the file fails to load
  */
 export function lacks(need: Need): boolean {
   const reason = reasonOf(need);

@@ -1,7 +1,9 @@
+// Tests of the detection of optional programs, and of the CI script that installs them.
+
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { APT_PACKAGES, findProgram, lacks, sharedDir } from "./needs.ts";
 
-/** Runs `body` under other environment variables and returns what it printed. */
+/** Runs `body` with the given environment variables, and returns what it printed. */
 function printed(variables: Record<string, string>, body: () => void): string[] {
   const { log } = console;
   const before = Object.keys(variables).map((name) => [name, Deno.env.get(name)] as const);

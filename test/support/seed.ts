@@ -1,7 +1,7 @@
-// The seed of a random test. `deno task test` draws a new one each time, so that every run looks at something new;
-// where a run judges a change, and not luck, PONTOON_TEST_SEED fixes them all.
+// Seeds for randomized tests. Each run draws new seeds, so that it explores new cases. CI sets
+// PONTOON_TEST_SEED, so that its result depends only on the change.
 
-/** PONTOON_TEST_SEED, or a new seed below 2 ** 31; printed, so that a failure can be run again. */
+/** Returns PONTOON_TEST_SEED or a random seed below 2 ** 31, and prints it for reproduction. */
 export function testSeed(): number {
   const given = givenSeed();
   const seed = given ?? Math.floor(Math.random() * 2 ** 31);
@@ -9,7 +9,7 @@ export function testSeed(): number {
   return seed;
 }
 
-/** PONTOON_TEST_SEED. */
+/** Returns PONTOON_TEST_SEED, or undefined if it is not set. */
 export function givenSeed(): number | undefined {
   const text = Deno.env.get("PONTOON_TEST_SEED");
   if (text === undefined || text === "") return undefined;

@@ -1,3 +1,5 @@
+// Tests of the time limit, output limit and process cleanup of the test runner's child processes.
+
 import { assert, assertEquals } from "@std/assert";
 import { runBounded } from "../../../scripts/test/bounded_process.ts";
 
@@ -9,14 +11,14 @@ function sh(script: string, timeoutMs = 30_000) {
 
 function isAlive(pid: number): boolean {
   try {
-    // A killed child of ours whose end was not awaited yet is a zombie, and gone for our purpose.
+    // A killed child that has not been awaited is a zombie, which counts as dead here.
     return !/^State:\s+Z/m.test(Deno.readTextFileSync(`/proc/${pid}/status`));
   } catch {
     return false;
   }
 }
 
-/** Resolves when the process is gone: a kill is asked for at once, and carried out a moment later. */
+/** Waits until the process has exited. Signal delivery is asynchronous. */
 async function death(pid: number): Promise<void> {
   assert(pid > 1);
   while (isAlive(pid)) await new Promise((resolve) => setTimeout(resolve, 2));
@@ -52,7 +54,7 @@ Deno.test("runBounded() lets a process that yields run below its own priority", 
     (await runBounded("sh", { args: ["-c", script], cwd, timeoutMs: 30_000, yields })).output;
   const niceness = async (yields: boolean) => Number(await run("nice", yields));
   assert(await niceness(true) > await niceness(false));
-  // Between sessions, niceness says nothing where Linux groups by session.
+  // With autogrouping, Linux ignores niceness between sessions.
   const session = async (yields: boolean) =>
     Number(/nice (.+)/.exec(await run("cat /proc/self/autogroup", yields))?.[1]);
   if (!Number.isNaN(await session(false))) assert(await session(true) > await session(false));

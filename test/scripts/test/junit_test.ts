@@ -1,3 +1,5 @@
+// Tests of the JUnit report parser.
+
 import { assertEquals } from "@std/assert";
 import { parseJunit } from "../../../scripts/test/junit.ts";
 

@@ -1,3 +1,5 @@
+// Tests of the test runner's output.
+
 import { assert, assertEquals } from "@std/assert";
 import { describeFile, summarize } from "../../../scripts/test/report.ts";
 import type { FileResult } from "../../../scripts/test/run_file.ts";

@@ -1,3 +1,5 @@
+// Tests of how the test runner counts each way in which a test file can finish.
+
 import { assertEquals } from "@std/assert";
 import type { TestCase } from "../../../scripts/test/junit.ts";
 import { judge } from "../../../scripts/test/run_file.ts";

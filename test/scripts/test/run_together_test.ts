@@ -1,9 +1,11 @@
+// Tests of running several test files in one process.
+
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { runTogether } from "../../../scripts/test/run_file.ts";
 
 const root = new URL("../../../", import.meta.url);
 
-/** Runs files of these sources in one process. */
+/** Writes the given sources to files and runs them in one process. */
 async function together(sources: Record<string, string>) {
   Deno.mkdirSync(new URL("out", root), { recursive: true });
   const dir = Deno.makeTempDirSync({ dir: decodeURIComponent(new URL("out", root).pathname) });

@@ -1,3 +1,5 @@
+// Tests of the retry of failed test files.
+
 import { assertEquals } from "@std/assert";
 import type { FileResult } from "../../../scripts/test/run_file.ts";
 import {

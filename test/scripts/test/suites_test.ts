@@ -1,3 +1,5 @@
+// Tests of how test files are found and assigned to suites.
+
 import { assert, assertEquals } from "@std/assert";
 import { findTestFiles, suiteOf, TEST_ROOTS } from "../../../scripts/test/suites.ts";
 

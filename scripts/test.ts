@@ -71,7 +71,7 @@ function readOptions(args: string[]): Options | undefined {
   if (values.help) return undefined;
   const jobs = Number(values.jobs);
   if (!Number.isInteger(jobs) || jobs < 1 || jobs > 64) {
-    throw new Error(`--jobs takes a whole number from 1 to 64: got ${values.jobs}`);
+    throw new Error(`--jobs must be an integer from 1 to 64: got ${values.jobs}`);
   }
   return { gate: values.gate, list: values.list, jobs, filters: positionals };
 }
@@ -147,7 +147,7 @@ async function buildNodes(root: URL, outDir: URL): Promise<void> {
 }
 
 function notRun(path: string): FileResult {
-  const failures = ["(not run: the whole run is out of time)"];
+  const failures = ["(not run: the time limit of the whole run was reached)"];
   const none = { passed: 0, skipped: 0, durationMs: 0, needs: [], output: "" };
   return { path, failed: 1, failures, ...none };
 }
@@ -227,7 +227,7 @@ async function main(args: string[]): Promise<number> {
     results.filter(({ path }) => files.some((file) => file.path === path && !file.suite.gate)),
   );
   if (paths.length > 0) {
-    console.log(`\nOnce more: ${paths.join(", ")}`);
+    console.log(`\nRetrying: ${paths.join(", ")}`);
     const again = planFiles(files.filter(({ path }) => paths.includes(path)), places, false);
     results = withSecondRuns(results, await runAll(again, 1, endsAtMs));
   }

@@ -31,7 +31,7 @@ function messages(path: string, source: string): string[] {
 }
 
 for (const folder of ["src", "checker", "chaos"].filter(isThere)) {
-  Deno.test(`every file of ${folder}/ keeps to the boundaries`, () => {
+  Deno.test(`every file of ${folder}/ respects the folder boundaries`, () => {
     const broken: string[] = [];
     let files = 0;
     for (const path of sourceFiles(folder)) {
@@ -47,14 +47,14 @@ for (const folder of ["src", "checker", "chaos"].filter(isThere)) {
   });
 }
 
-Deno.test("no file names a path of somebody's machine", () => {
+Deno.test("no file contains a machine-specific path", () => {
   const folders = ["src", "checker", "chaos", "test", "scripts"].filter(isThere);
   const paths = folders.flatMap((folder) => [...sourceFiles(folder)]);
   const named = /["'`](?:file:\/\/)?\/(?:home|root|Users|work)\//;
   assertEquals(paths.filter((path) => named.test(read(path))), []);
 });
 
-Deno.test("findViolations() reports imports against the arrows", () => {
+Deno.test("findViolations() reports imports against the dependency order", () => {
   assertEquals(messages("src/raft/x.ts", 'import { A } from "../wal/mod.ts";'), [
     "raft/ may not import wal/",
   ]);
@@ -62,19 +62,19 @@ Deno.test("findViolations() reports imports against the arrows", () => {
     "wal/ may not import node/",
   ]);
   assertEquals(messages("src/wal/x.ts", 'export * from "../platform/deno/mod.ts";'), [
-    "wal/ may import of platform/ the ports only: src/platform/deno/mod.ts",
+    "wal/ may import only ports.ts from platform/: src/platform/deno/mod.ts",
   ]);
   assertEquals(messages("src/replica/x.ts", 'await import("../http/app.ts");'), [
     "replica/ may not import http/",
   ]);
   assertEquals(messages("src/node/x.ts", 'import "../../test/support/needs.ts";'), [
-    "nothing outside of test/ imports from it: test/support/needs.ts",
+    "only tests may import from test/: test/support/needs.ts",
   ]);
   assertEquals(messages("src/node/routing/router.ts", 'import { A } from "../../http/app.ts";'), [
     "node/ may not import http/",
   ]);
   assertEquals(messages("chaos/run.ts", 'import "../test/sim/run.ts";'), [
-    "nothing outside of test/ imports from it: test/sim/run.ts",
+    "only tests may import from test/: test/sim/run.ts",
   ]);
   assertEquals(messages("src/node/hosting/x.ts", 'import { A } from "../report/journal.ts";'), [
     "node/hosting/ may not import node/report/",
@@ -86,16 +86,16 @@ Deno.test("findViolations() reports imports against the arrows", () => {
     ],
   );
   assertEquals(messages("src/node/routing/x.ts", 'import type { A } from "../service.ts";'), [
-    "the parts of node/ may not import src/node/service.ts",
+    "the components of node/ may not import src/node/service.ts",
   ]);
   assertEquals(messages("src/node/meters.ts", 'import { A } from "./routing/router.ts";'), [
-    "node/'s ground floor may not import node/routing/",
+    "the shared files of node/ may not import node/routing/",
   ]);
   assertEquals(messages("checker/check.ts", 'import { A } from "../src/base/bytes.ts";'), [
-    "checker/ stands alone: src/base/bytes.ts",
+    "checker/ may not import from other folders: src/base/bytes.ts",
   ]);
   assertEquals(messages("chaos/run.ts", 'import { A } from "../src/client/mod.ts";'), [
-    "chaos/ knows nodes from outside only: src/client/mod.ts",
+    "chaos/ treats nodes as black boxes: src/client/mod.ts",
   ]);
 });
 
@@ -140,7 +140,7 @@ Deno.test("findViolations() reports promises in pure folders", () => {
   }
 });
 
-Deno.test("findViolations() lets pass what only looks like a violation", () => {
+Deno.test("findViolations() accepts code that only resembles a violation", () => {
   const harmless = [
     '// Date.now() and import "../node/node.ts"',
     'const text = "Deno.exit(0); setTimeout";',

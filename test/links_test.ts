@@ -34,7 +34,7 @@ function isThere(path: string): boolean {
   }
 }
 
-Deno.test("every link of every page leads somewhere", () => {
+Deno.test("every relative link points to an existing file and heading", () => {
   const lost = [];
   let links = 0;
   for (const page of pages("")) {

@@ -20,7 +20,7 @@ export function endWithParent(): void {
   }
   const parentPid = Deno.ppid;
   const timer = setInterval(() => {
-    if (Deno.ppid !== parentPid) end("the process that started the tests is gone");
+    if (Deno.ppid !== parentPid) end("the parent process exited");
   }, POLL_MS);
   Deno.unrefTimer(timer);
   watchLauncher(parentPid, end, false);

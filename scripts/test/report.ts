@@ -33,7 +33,7 @@ export function describeFile(result: FileResult): string[] {
   const output = result.output.trimEnd().split("\n");
   const cut = Math.max(0, output.length - FAILED_OUTPUT_LINES_MAX);
   const shown = output.slice(cut).map((text) => `    ${text}`);
-  return [line, ...(cut > 0 ? [`    … ${cut} lines before these`] : []), ...shown];
+  return [line, ...(cut > 0 ? [`    … ${cut} earlier lines omitted`] : []), ...shown];
 }
 
 /** Returns the final summary. Its last line is `N passed, N failed, N skipped`. */
@@ -44,9 +44,9 @@ export function summarize(
   const sum = (pick: (result: FileResult) => number) =>
     results.reduce((total, result) => total + pick(result), 0);
   const slowest = results.toSorted((a, b) => b.durationMs - a.durationMs).slice(0, SLOWEST_SHOWN);
-  const wall = `${seconds(wallMs).trim()} by the wall clock`;
-  const busy = processorMs === undefined ? "" : `, ${seconds(processorMs).trim()} of processors`;
-  const lines = ["", `Where the time goes (${wall}${busy})`];
+  const wall = `${seconds(wallMs).trim()} wall-clock time`;
+  const busy = processorMs === undefined ? "" : `, ${seconds(processorMs).trim()} CPU time`;
+  const lines = ["", `Time by folder (${wall}${busy})`];
   for (const [folder, totalMs, files] of foldersOf(results)) {
     lines.push(`  ${seconds(totalMs)}  ${folder}${files > 1 ? `  ${files} files` : ""}`);
   }

@@ -59,7 +59,7 @@ export function judge(
   if (ended.timedOut) {
     failures.push(`(killed after ${(ended.durationMs / 1000).toFixed(0)} s)`);
   } else if (ended.code !== 0 && failures.length === 0) {
-    failures.push(`(ended with code ${ended.code})`);
+    failures.push(`(exited with code ${ended.code})`);
   } else if (required && needs.length > 0 && failures.length === 0) {
     failures.push(...needs.map((reason) => `(${reason})`));
   } else if (cases.length === 0 && needs.length === 0 && failures.length === 0) {

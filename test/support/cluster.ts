@@ -201,7 +201,7 @@ export class TestCluster implements AsyncDisposable {
 
   /** Returns the leader of the partition that holds `key`. */
   async leaderOf(key: string): Promise<TestNode> {
-    const partition = await until(`the partition of ${key} answers`, 20_000, async () => {
+    const partition = await until(`the partition of ${key} responds`, 20_000, async () => {
       const node = this.nodes.find(({ process }) => process !== undefined)!;
       const url = `http://${node.http}/key/${key}`;
       const response = await fetch(url, { signal: AbortSignal.timeout(5000) }).catch(() => null);

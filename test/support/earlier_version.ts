@@ -40,7 +40,7 @@ export function layOut(commit: string, dir: string): void {
   const env = { GIT_INDEX_FILE: `${dir}/.index` };
   const done = git(["read-tree", commit], env) !== undefined &&
     git(["checkout-index", "--all", `--prefix=${dir}/`], env) !== undefined;
-  if (!done) throw new Error(`Cannot lay out commit ${commit} in ${dir}: git refused`);
+  if (!done) throw new Error(`Cannot check out commit ${commit} into ${dir}: git failed`);
   const args = buildArguments("src/main.ts", builtFile(`${dir}/`, "src/main.ts"));
   const { success, stderr } = new Deno.Command(Deno.execPath(), { args, cwd: dir }).outputSync();
   if (!success) {

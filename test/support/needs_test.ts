@@ -22,16 +22,16 @@ function printed(variables: Record<string, string>, body: () => void): string[] 
   return lines;
 }
 
-Deno.test("findProgram() finds what PATH holds and nothing else", () => {
+Deno.test("findProgram() finds only installed programs", () => {
   assert(findProgram("sh")?.endsWith("/sh"));
   assertEquals(findProgram("no-such-program-anywhere"), undefined);
 });
 
-Deno.test("sharedDir() lies beside the repository unless a variable names it", () => {
+Deno.test("PONTOON_SHARED overrides the folder of conformance data", () => {
   printed({ PONTOON_SHARED: "/elsewhere" }, () => assertEquals(sharedDir(), "/elsewhere"));
 });
 
-Deno.test("lacks() says what is missing, or throws where everything is required", () => {
+Deno.test("lacks() prints what is missing, or throws when all tests are required", () => {
   const reason = "needs ../shared (or its path in PONTOON_SHARED)";
   const PONTOON_SHARED = "/no/such/folder";
   const lines = printed({ PONTOON_SHARED, PONTOON_TEST_REQUIRE: "" }, () => {

@@ -15,5 +15,5 @@ export function givenSeed(): number | undefined {
   if (text === undefined || text === "") return undefined;
   const seed = Number(text);
   if (Number.isInteger(seed) && seed >= 0 && seed < 2 ** 31) return seed;
-  throw new RangeError(`PONTOON_TEST_SEED takes 0 to 2147483647: got ${text}`);
+  throw new RangeError(`PONTOON_TEST_SEED must be an integer from 0 to 2147483647: got ${text}`);
 }

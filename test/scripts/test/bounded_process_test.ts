@@ -30,13 +30,13 @@ Deno.test("runBounded() returns the exit code and both outputs", async () => {
   assert(ended.output.includes("out\n") && ended.output.includes("err\n"), ended.output);
 });
 
-Deno.test("runBounded() kills what runs out of time, its children too", async () => {
+Deno.test("runBounded() kills a command and its children on a timeout", async () => {
   const ended = await sh("sleep 600 & echo $!; wait", 200);
   assertEquals([ended.code, ended.timedOut], [-1, true]);
   await death(Number(ended.output));
 });
 
-Deno.test("runBounded() kills what a process leaves behind, and does not wait for its pipes", async () => {
+Deno.test("runBounded() kills leftover children and does not wait for their pipes", async () => {
   const ended = await sh("sleep 600 & echo $!");
   assertEquals([ended.code, ended.timedOut], [0, false]);
   await death(Number(ended.output));
@@ -49,7 +49,7 @@ Deno.test("runBounded() keeps the beginning and the end of an endless output", a
   assert(ended.output.length < 4_000_000);
 });
 
-Deno.test("runBounded() lets a process that yields run below its own priority", async () => {
+Deno.test("runBounded() lowers the priority of a process that yields", async () => {
   const run = async (script: string, yields: boolean) =>
     (await runBounded("sh", { args: ["-c", script], cwd, timeoutMs: 30_000, yields })).output;
   const niceness = async (yields: boolean) => Number(await run("nice", yields));

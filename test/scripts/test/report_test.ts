@@ -26,13 +26,13 @@ Deno.test("summarize() ends in the totals, after failures and reasons for skips"
   const failing = { ...BASE, path: "test/b/z_test.ts", failed: 1, failures: ["breaks"] };
   const lines = summarize([BASE, skipping, failing], { wallMs: 2_000, processorMs: 3_000 });
   assertEquals(lines.at(-1), "9 passed, 1 failed, 2 skipped");
-  assert(lines.includes("Where the time goes (2.0 s by the wall clock, 3.0 s of processors)"));
+  assert(lines.includes("Time by folder (2.0 s wall-clock time, 3.0 s CPU time)"));
   assert(lines.includes("skipped: needs etcd"));
   assert(lines.includes("  test/b/z_test.ts: breaks"));
   assert(lines.includes("     2.5 s  test/b  2 files"));
 });
 
-Deno.test("summarize() names what passed only when it was run again", () => {
+Deno.test("summarize() lists the tests that passed only when retried", () => {
   const lines = summarize([{ ...BASE, flaky: ["starts"] }], { wallMs: 2_000 });
   assert(lines.includes("  test/a/x_test.ts: starts"));
   assertEquals(lines.at(-1), "3 passed, 0 failed, 0 skipped");

@@ -17,12 +17,12 @@ function counts(cases: TestCase[], ended: Ended, required: boolean): [number, nu
   return [passed, failed, skipped];
 }
 
-Deno.test("judge() counts passed, failed and ignored tests", () => {
+Deno.test("passed, failed and ignored tests are counted separately", () => {
   assertEquals(counts([PASSED, PASSED, IGNORED], ENDED, false), [2, 0, 1]);
   assertEquals(counts([PASSED, FAILED], { ...ENDED, code: 1 }, false), [1, 1, 0]);
 });
 
-Deno.test("judge() counts a test that says what it needs as skipped, once", () => {
+Deno.test("a test that reports a missing program is counted as skipped, once", () => {
   assertEquals(counts([PASSED, PASSED], LACKING, false), [1, 0, 1]);
   assertEquals(counts([PASSED, IGNORED], LACKING, false), [1, 0, 1]);
   assertEquals(counts([], LACKING, false), [0, 0, 1]);
@@ -31,13 +31,13 @@ Deno.test("judge() counts a test that says what it needs as skipped, once", () =
   ]);
 });
 
-Deno.test("judge() fails a skip for lack of something where everything is required", () => {
+Deno.test("a missing program is a failure when all tests are required", () => {
   assertEquals(counts([PASSED], LACKING, true), [1, 1, 0]);
   assertEquals(counts([], LACKING, true), [0, 1, 0]);
   assertEquals(counts([FAILED], { ...LACKING, code: 1 }, true), [0, 1, 0]);
 });
 
-Deno.test("judge() fails a file that declares nothing, dies, or runs out of time", () => {
+Deno.test("a file fails if it declares no test, crashes or times out", () => {
   assertEquals(counts([], ENDED, false), [0, 1, 0]);
   assertEquals(counts([], { ...ENDED, code: 1 }, false), [0, 1, 0]);
   assertEquals(counts([PASSED], { ...ENDED, code: 1 }, false), [1, 1, 0]);

@@ -22,7 +22,7 @@ async function together(sources: Record<string, string>) {
   }
 }
 
-Deno.test("runTogether() tells of each file by itself", async () => {
+Deno.test("runTogether() reports each file separately", async () => {
   const results = await together({
     "a_test.ts":
       `globalThis.pid = Deno.pid; Deno.test("one", () => {}); Deno.test("two", () => {});`,
@@ -31,7 +31,7 @@ Deno.test("runTogether() tells of each file by itself", async () => {
   assertEquals(results.map(({ passed, failed }) => [passed, failed]), [[2, 0], [1, 0]]);
 });
 
-Deno.test("runTogether() runs files again one by one where one fails, or declares nothing", async () => {
+Deno.test("runTogether() reruns the files one by one if one fails or declares no test", async () => {
   const results = await together({
     "a_test.ts": `Deno.test("good", () => {});`,
     "b_test.ts": `Deno.test("bad", () => { throw new Error("why"); });`,

@@ -14,14 +14,14 @@ function resultOf(path: string, failures: string[] = []): FileResult {
   return { path, passed: 2 - failed, failed, failures, ...rest };
 }
 
-Deno.test("a few failures are worth a second run, many are not", () => {
+Deno.test("a few failed files are retried, but many are not", () => {
   const failing = Array.from({ length: SECOND_RUNS_MAX + 1 }, (_, i) => resultOf(`f${i}`, ["x"]));
   assertEquals(worthSecondRun([resultOf("good"), failing[0]]), ["f0"]);
   assertEquals(worthSecondRun(failing.slice(1)).length, SECOND_RUNS_MAX);
   assertEquals(worthSecondRun(failing), []);
 });
 
-Deno.test("a second run makes flaky what it passes, and leaves what it fails", () => {
+Deno.test("a file that passes its retry is flaky, and one that fails again stays failed", () => {
   const first = [resultOf("good"), resultOf("flaky", ["a"]), resultOf("broken", ["b"])];
   const second = [resultOf("flaky"), resultOf("broken", ["b", "c"])];
   assertEquals(withSecondRuns(first, second), [

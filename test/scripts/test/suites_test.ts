@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { findTestFiles, suiteOf, TEST_ROOTS } from "../../../scripts/test/suites.ts";
 
-Deno.test("suiteOf() takes the longest path that holds a file", () => {
+Deno.test("the suite with the longest matching path wins", () => {
   const defaults = { gate: false, alone: false, shares: false, timeoutMs: 1 };
   const suites = [
     { path: "test", ...defaults },
@@ -16,12 +16,12 @@ Deno.test("suiteOf() takes the longest path that holds a file", () => {
   assertEquals(path("test/rafting/log_test.ts"), "test");
 });
 
-Deno.test("suiteOf() runs a file that no suite names alone and outside the gate", () => {
+Deno.test("an unlisted file runs alone and outside the gate", () => {
   const { gate, alone } = suiteOf("elsewhere/x_test.ts");
   assertEquals([gate, alone], [false, true]);
 });
 
-Deno.test("findTestFiles() finds this file, below the roots only, those to run alone last", () => {
+Deno.test("findTestFiles() searches only the roots, and puts the files that run alone last", () => {
   const root = new URL("../../../", import.meta.url);
   const files = findTestFiles(root);
   const paths = files.map(({ path }) => path);

@@ -15,6 +15,7 @@ import {
 } from "../store/mod.ts";
 import type { Held, ItemsQuery, RecordView } from "../store/types.ts";
 import type { ChangesAnswer, Failure, MomentLook, ReadAnswer, WriteAnswer } from "./api_types.ts";
+import type { WireChangesResponse } from "./wire_types.ts";
 
 export const enum RequestKind {
   Write = 1,
@@ -171,7 +172,7 @@ export function encodeWriteAnswer(answer: WriteAnswer | Failure): Uint8Array<Arr
 export function encodeChangesAnswer(answer: ChangesAnswer | Failure): Uint8Array<ArrayBuffer> {
   if (!answer.ok) return packed(answer, []);
   const answers = Array.from({ length: answer.count }, (_, place) => answer.at(place));
-  return packed({ ok: true, answers }, []);
+  return packed({ ok: true, answers } satisfies Record<keyof WireChangesResponse, unknown>, []);
 }
 
 export function encodeReadAnswer(answer: ReadAnswer | Failure): Uint8Array<ArrayBuffer> {

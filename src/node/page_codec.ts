@@ -19,6 +19,7 @@ import { keptRecord, type PageQuery, readStoredBytes, writeRecordValue } from ".
 import type { RecordView } from "../store/types.ts";
 import { openAnswer, packedWith, RequestKind } from "./forward.ts";
 import type { Failure, JointPage, PageAnswer, ReadAt } from "./api_types.ts";
+import type { WireRecordList } from "./wire_types.ts";
 
 const REVERSE = 1;
 const KEYS = 2;
@@ -114,7 +115,10 @@ function typePlaces(records: readonly RecordView[]): ReadonlyMap<string, number>
   return places;
 }
 
-function sizesOf(records: readonly RecordView[], types: ReadonlyMap<string, number>) {
+function sizesOf(
+  records: readonly RecordView[],
+  types: ReadonlyMap<string, number>,
+): WireRecordList & { records: undefined } {
   return { records: undefined, recordCount: records.length, contentTypes: [...types.keys()] };
 }
 

@@ -6,6 +6,7 @@ import type { NodeId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
 import { BROADCAST_IN_FLIGHT_BYTES_MAX, BROADCAST_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { decodePlainAnswer, encodePlainAnswer, readable } from "../forward.ts";
+import type { WireBroadcastResponse } from "../wire_types.ts";
 import type { NodeParts } from "./node_parts.ts";
 
 const BUDGET_MS = 5_000;
@@ -128,6 +129,6 @@ export class Broadcast {
     } catch (cause) {
       if (!(cause instanceof CodecError)) throw cause;
     }
-    return encodePlainAnswer({ ok: true, replies });
+    return encodePlainAnswer({ ok: true, replies } satisfies WireBroadcastResponse);
   }
 }

@@ -91,7 +91,7 @@ export class LeaderSurvey {
   }
 }
 
-interface SurveyAnswer {
+export interface SurveyAnswer {
   /** The data partitions led there. */
   readonly leads: readonly PartitionId[];
   readonly slowDisk?: true;

@@ -30,7 +30,7 @@ export function refuseMisnamed(options: object): void {
 /** Throws `RangeError` if a value is less than 1 or is not a number. */
 export function refuseBelowOne(numbers: Readonly<Record<string, number>>): void {
   for (const [name, value] of Object.entries(numbers)) {
-    if (!(value >= 1)) throw new RangeError(`${name} takes a number from 1: got ${value}`);
+    if (!(value >= 1)) throw new RangeError(`${name} must be at least 1: got ${value}`);
   }
 }
 

@@ -54,7 +54,7 @@ export async function poll(
 /** Builds the error for a response that lacks its `end` event. */
 function cutShort(last: ServerEvent | undefined): PontoonError {
   const problem = last?.event === "error" ? JSON.parse(last.data) as Record<string, unknown> : {};
-  const { code = "connection", detail = "the answer was cut short" } = problem;
+  const { code = "connection", detail = "the response was truncated" } = problem;
   return new PontoonError(`${code}: ${detail}`, {
     code: String(code),
     outcome: "none",

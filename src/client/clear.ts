@@ -28,7 +28,7 @@ export async function clearRange(
 ): Promise<ClearResult> {
   const bounds = selectorParameters(selectorOf(selector));
   if (bounds.length === 0) {
-    throw new TypeError('Name a prefix, start or end; prefix "" is all keys');
+    throw new TypeError('Cannot clear: specify prefix, start or end (prefix "" selects all keys)');
   }
   const answer = await caller.call({
     method: "DELETE",

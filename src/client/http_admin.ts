@@ -94,7 +94,7 @@ function verdictOfView(answer: Answer): Verdict {
   if (verdict.kind !== "decided") return verdict;
   const { members } = answer.document as ClusterView;
   if (members.length > 0) return verdict;
-  const error = new PontoonError("The node knows no map yet", {
+  const error = new PontoonError("The node has no cluster map yet", {
     code: "no-map",
     outcome: "none",
     retryable: true,

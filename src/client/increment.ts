@@ -31,7 +31,7 @@ export interface IncrementResult {
 /** Formats an integer in decimal. Throws `RangeError`. */
 function wholeText(number: number | bigint, name: string): string {
   if (typeof number === "bigint" || Number.isSafeInteger(number)) return String(number);
-  throw new RangeError(`${name} takes a whole number, beyond 2^53 as bigint: got ${number}`);
+  throw new RangeError(`${name} must be a safe integer or a bigint: got ${number}`);
 }
 
 /** Encodes the amount and options of an increment as JSON fields. Throws `RangeError`. */

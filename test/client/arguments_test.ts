@@ -19,7 +19,7 @@ const CALLS: Readonly<Record<string, (kv: Kv) => Promise<unknown>>> = {
 };
 
 for (const [name, call] of Object.entries(CALLS)) {
-  Deno.test(`${name}() refuses an option by a name that it has elsewhere`, async () => {
+  Deno.test(`${name}() rejects an option name from another store or the HTTP API`, async () => {
     const cluster = new FakeCluster();
     await using kv = await cluster.connect();
     await assertRejects(() => call(kv), TypeError, "it is called");
@@ -27,7 +27,7 @@ for (const [name, call] of Object.entries(CALLS)) {
   });
 }
 
-Deno.test("atomic().set() and connect() refuse them, too; other unknown options are the program's own", async () => {
+Deno.test("atomic().set() and connect() reject misnamed options but allow other unknown options", async () => {
   const cluster = new FakeCluster();
   await assertRejects(() => cluster.connect(wrong({ timeout: 5 })), TypeError, "timeoutMs");
   await using kv = await cluster.connect(wrong({ region: "eu" }));
@@ -35,7 +35,7 @@ Deno.test("atomic().set() and connect() refuse them, too; other unknown options 
   assertEquals((await kv.set("a", 1, wrong({ traceId: "x" }))).ok, true);
 });
 
-Deno.test("a text selects the keys that begin so; what names no keys is refused", async () => {
+Deno.test("a string selector is a prefix, and a selector with only unknown fields is rejected", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   await kv.batch(["a1", "a2", "b1"].map((key) => ({ op: "put", key, value: key })));
@@ -48,7 +48,7 @@ Deno.test("a text selects the keys that begin so; what names no keys is refused"
   assertEquals((await kv.clear("a")).deletedCount, 2);
 });
 
-Deno.test("what JavaScript lets pass is refused in words that name it", async () => {
+Deno.test("arguments of the wrong type throw a TypeError that names the problem", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   const refused: [() => Promise<unknown>, string][] = [
@@ -66,7 +66,7 @@ Deno.test("what JavaScript lets pass is refused in words that name it", async ()
   assertEquals(copy.size, 0);
 });
 
-Deno.test("a refused watch leaves nothing behind", async () => {
+Deno.test("a rejected or aborted watch does not count against maxWatches", async () => {
   const cluster = new FakeCluster();
   const kv = await cluster.connect({ maxWatches: 1 });
   assertThrows(() => kv.watch(wrong("a")), TypeError, "{prefix:");
@@ -77,7 +77,7 @@ Deno.test("a refused watch leaves nothing behind", async () => {
   await kv.close();
 });
 
-Deno.test("a lock that others hold is told from a node that does not answer", async () => {
+Deno.test("lock() distinguishes a held lock from an unresponsive cluster", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   const first = await kv.tryLock("job");

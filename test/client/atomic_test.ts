@@ -22,7 +22,7 @@ function refused(code: string, operation: number): PontoonError {
   return new PontoonError(code, { code, outcome: "none", retryable: false, status: 409, problem });
 }
 
-Deno.test("an increment has its bounds, and its result the new number", async () => {
+Deno.test("an atomic increment sends its bounds and returns the new value", async () => {
   const { asked, operation } = atomic({
     succeeded: true,
     revision: 0,
@@ -51,7 +51,7 @@ Deno.test("an increment has its bounds, and its result the new number", async ()
   });
 });
 
-Deno.test("what bounds forbid is a result that names the key; any other refusal is an error", async () => {
+Deno.test("an out-of-bounds increment returns the key, and other rejections throw", async () => {
   const order = (error: Error) =>
     atomic(error).operation.set("order", 1).increment("stock", -2, { min: 0 }).commit();
   assertEquals(await order(refused("out-of-range", 1)), {
@@ -63,7 +63,7 @@ Deno.test("what bounds forbid is a result that names the key; any other refusal 
   assertThrows(() => atomic(new Error()).operation.increment("a", 0.5), RangeError);
 });
 
-Deno.test("a write to several partitions acknowledges what all of them may forget, and keeps its place in each", () => {
+Deno.test("a cross-partition write acknowledges the minimum over its partitions and stays open in each", () => {
   const id = "0123456789abcdef0123456789abcdef";
   const session = new Session(id, new Alarms());
   const first = session.tryOpen(1)!;

@@ -6,7 +6,7 @@ import { Level } from "../../src/base/levels.ts";
 import { type CallEvent, PontoonError } from "../../src/client/mod.ts";
 import { FakeCluster, Gate, problemAnswer } from "./fake_cluster.ts";
 
-Deno.test("a call goes straight to the leader, which answers it", async () => {
+Deno.test("calls go directly to the leader", async () => {
   const cluster = new FakeCluster();
   cluster.leader = 2;
   await using kv = await cluster.connect();
@@ -15,7 +15,7 @@ Deno.test("a call goes straight to the leader, which answers it", async () => {
   assertEquals(cluster.seen.map(({ node }) => node), [2, 2]);
 });
 
-Deno.test("a call follows the refusal of a node that leads no more, and remembers the leader", async () => {
+Deno.test("a call follows a leader redirect, and later calls go to the new leader", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   cluster.leader = 1;
@@ -24,7 +24,7 @@ Deno.test("a call follows the refusal of a node that leads no more, and remember
   assertEquals(cluster.seen.map(({ node }) => node), [0, 1, 1]);
 });
 
-Deno.test("a refusal with a newer epoch makes the client ask for the map", async () => {
+Deno.test("a redirect with a newer epoch triggers a map refresh", async () => {
   const cluster = new FakeCluster();
   let adopted = () => {};
   const newMap = new Promise<void>((resolve) => adopted = resolve);
@@ -41,7 +41,7 @@ Deno.test("a refusal with a newer epoch makes the client ask for the map", async
   await newMap;
 });
 
-Deno.test("a write whose answer was lost is retried and takes effect once", async () => {
+Deno.test("a write whose response was lost is retried and applied once", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   let lost = 0;
@@ -54,7 +54,7 @@ Deno.test("a write whose answer was lost is retried and takes effect once", asyn
   assertEquals(sessions.length, 3);
 });
 
-Deno.test("a transaction whose answer was lost takes effect once", async () => {
+Deno.test("a transaction whose response was lost is applied once", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   let lost = 0;
@@ -63,7 +63,7 @@ Deno.test("a transaction whose answer was lost takes effect once", async () => {
   assertEquals(result, { ok: true, revision: 1, results: [{ key: "{t}a", revision: 1 }] });
 });
 
-Deno.test("a call passes over a node that is down", async () => {
+Deno.test("a call skips a node that is down", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   cluster.down.add(0);
@@ -72,7 +72,7 @@ Deno.test("a call passes over a node that is down", async () => {
   assert(cluster.seen.every(({ node }) => node !== 0));
 });
 
-Deno.test("a call waits out an election", async () => {
+Deno.test("a call retries until an election finishes", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   let refused = 0;
@@ -81,7 +81,7 @@ Deno.test("a call waits out an election", async () => {
   assertEquals((await kv.get("a")).value, "x");
 });
 
-Deno.test("an overloaded node is given the time it asks for", async () => {
+Deno.test("a retry honors the Retry-After of an overloaded node", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   const answer = problemAnswer(503, "overloaded", {}, { "retry-after": "0.2" });
@@ -89,18 +89,18 @@ Deno.test("an overloaded node is given the time it asks for", async () => {
   cluster.fate = () => refused++ === 0 ? answer : undefined;
   const startedMs = performance.now();
   await kv.set("a", "x");
-  assert(performance.now() - startedMs >= 95, "it came back too soon");
+  assert(performance.now() - startedMs >= 95, "the retry came too early");
 });
 
 for (
   const [name, fate, outcome] of [
-    ["refusals only", () => problemAnswer(503, "unavailable"), "none"],
+    ["only rejections", () => problemAnswer(503, "unavailable"), "none"],
     ["an unknown outcome", () => problemAnswer(504, "timeout", { outcome: "unknown" }), "unknown"],
     ["a lost connection", () => "before" as const, "unknown"],
-    ["a node's fault", () => problemAnswer(500, "internal", { outcome: "unknown" }), "unknown"],
+    ["an internal error", () => problemAnswer(500, "internal", { outcome: "unknown" }), "unknown"],
   ] as const
 ) {
-  Deno.test(`a write that meets ${name} until its deadline has outcome ${outcome}`, async () => {
+  Deno.test(`a write that keeps getting ${name} fails with outcome ${outcome}`, async () => {
     const cluster = new FakeCluster();
     await using kv = await cluster.connect({ timeoutMs: 150 });
     cluster.fate = fate;
@@ -112,7 +112,7 @@ for (
   });
 }
 
-Deno.test("a write that found no leader until its deadline had no effect, and says what it lacked", async () => {
+Deno.test("a write that finds no leader before its deadline reports no-leader and outcome none", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect({ timeoutMs: 600 });
   // The node waits for a leader for its entire timeout, and the response takes another 60 ms.
@@ -126,7 +126,7 @@ Deno.test("a write that found no leader until its deadline had no effect, and sa
   assertStringIncludes(error.message, "no-leader");
 });
 
-Deno.test("a refusal after an unknown attempt leaves the outcome unknown, a decision does not", async () => {
+Deno.test("after a lost response, a rejection keeps the outcome unknown but a success resolves it", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect({ timeoutMs: 200 });
   let attempts = 0;
@@ -138,7 +138,7 @@ Deno.test("a refusal after an unknown attempt leaves the outcome unknown, a deci
   assertEquals((await kv.set("a", "x")).ok, true);
 });
 
-Deno.test("a page of something on the way is no answer, whatever its status", async () => {
+Deno.test("a proxy's HTML page counts as a lost response even with status 200", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   let pages = 0;
@@ -149,19 +149,19 @@ Deno.test("a page of something on the way is no answer, whatever its status", as
   assertEquals([error.code, error.outcome], ["deadline", "unknown"]);
 });
 
-Deno.test("an error names the node that took too long, once", async () => {
+Deno.test("a deadline error names the node that timed out exactly once", async () => {
   for (const level of [Level.First, Level.Calls]) {
     const cluster = new FakeCluster(1);
     cluster.level = level;
     await using kv = await cluster.connect();
     cluster.hidden.add(0);
     const error = await assertRejects(() => kv.get("a", { timeoutMs: 50 }), PontoonError);
-    const words = "1 attempt, the last: http://n1:1 gave no answer: it took too long";
-    assertEquals(error.message, `No decided answer before the deadline: ${words}`);
+    const words = "1 attempt, last error: http://n1:1 did not respond: the attempt timed out";
+    assertEquals(error.message, `Deadline exceeded: ${words}`);
   }
 });
 
-Deno.test("a request that is wrong is refused at once", async () => {
+Deno.test("an invalid request fails without a retry", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   cluster.api.node.valueSizeBytesMax = 10;
@@ -171,14 +171,14 @@ Deno.test("a request that is wrong is refused at once", async () => {
   assertEquals(cluster.seen.length, 1);
 });
 
-Deno.test("no more requests are on the way than maxInFlight", async () => {
+Deno.test("at most maxInFlight requests are in flight", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect({ maxInFlight: 4 });
   await Promise.all(Array.from({ length: 40 }, (_, i) => kv.set(`k${i}`, "x")));
   assertEquals(cluster.insideMax, 4);
 });
 
-Deno.test("a call that never had its turn had no effect", async () => {
+Deno.test("a call that times out in the queue has outcome none", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect({ maxInFlight: 1 });
   const gate = new Gate();
@@ -190,7 +190,7 @@ Deno.test("a call that never had its turn had no effect", async () => {
   await first;
 });
 
-Deno.test("a node that does not answer is left for another after attemptTimeoutMs", async () => {
+Deno.test("a call fails over to another node after attemptTimeoutMs", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect({ attemptTimeoutMs: 30 });
   const gate = new Gate();
@@ -204,7 +204,7 @@ Deno.test("a node that does not answer is left for another after attemptTimeoutM
   gate.open();
 });
 
-Deno.test("the caller's signal ends a call", async () => {
+Deno.test("the caller's signal aborts a call in flight", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   const gate = new Gate();
@@ -218,7 +218,7 @@ Deno.test("the caller's signal ends a call", async () => {
   const write = kv.set("a", "x", { signal: controller.signal });
   const read = kv.get("a", { signal: controller.signal });
   await arrived;
-  controller.abort(new Error("not wanted any more"));
+  controller.abort(new Error("cancelled"));
   const outcomes = (await Promise.allSettled([write, read])).map((result) =>
     result.status === "rejected" ? [result.reason.code, result.reason.outcome] : []
   );
@@ -226,7 +226,7 @@ Deno.test("the caller's signal ends a call", async () => {
   gate.open();
 });
 
-Deno.test("what goes on until its signal aborts ends then, whatever it is at", async () => {
+Deno.test("receive() and leaders() end without an error when aborted during a request", async () => {
   for (const begin of ["receive", "leaders"] as const) {
     const cluster = new FakeCluster();
     await using kv = await cluster.connect();
@@ -245,7 +245,7 @@ Deno.test("what goes on until its signal aborts ends then, whatever it is at", a
   }
 });
 
-Deno.test("close() lets calls end and refuses new ones", async () => {
+Deno.test("close() waits for calls in flight and rejects new calls", async () => {
   const cluster = new FakeCluster();
   const kv = await cluster.connect();
   const gate = new Gate();
@@ -258,7 +258,7 @@ Deno.test("close() lets calls end and refuses new ones", async () => {
   await closed;
 });
 
-Deno.test("a stale read asks for no less than the client has seen, at the nearest replica", async () => {
+Deno.test("a stale read sends the highest applied index that the client has seen", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   await kv.set("a", "x");
@@ -271,7 +271,7 @@ Deno.test("a stale read asks for no less than the client has seen, at the neares
   assertEquals(target, "/key/a?consistency=stale");
 });
 
-Deno.test("a stale read asks for what a batch or a list has shown, too", async () => {
+Deno.test("batches and lists also raise the minimum index of stale reads", async () => {
   const cluster = new FakeCluster();
   const lastFloor = () => cluster.seen.at(-1)!.headers.get("pontoon-min-applied");
   await using writer = await cluster.connect();
@@ -289,7 +289,7 @@ Deno.test("a stale read asks for what a batch or a list has shown, too", async (
   assertEquals(lastFloor(), "3");
 });
 
-Deno.test("a hedged stale read takes the answer of a second replica if the first is slow", async () => {
+Deno.test("a hedged stale read uses a second replica if the first is slow", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect({ hedgeAfterMs: 10 });
   await kv.set("a", "x");
@@ -302,7 +302,7 @@ Deno.test("a hedged stale read takes the answer of a second replica if the first
   gate.open();
 });
 
-Deno.test("a hedged stale read that every replica refuses waits as it is told to, and says why", async () => {
+Deno.test("a hedged stale read that every replica rejects honors Retry-After and reports the cause", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect({ hedgeAfterMs: 10 });
   cluster.fate = () => problemAnswer(503, "overloaded", {}, { "retry-after": "1" });
@@ -312,17 +312,17 @@ Deno.test("a hedged stale read that every replica refuses waits as it is told to
   );
   assertEquals([error.code, error.outcome], ["deadline", "none"]);
   assertEquals((error.cause as PontoonError).code, "overloaded");
-  assertEquals(cluster.seen.length, 2, "each of two replicas was asked once");
+  assertEquals(cluster.seen.length, 2, "each of two replicas gets one request");
   cluster.fate = () => undefined;
   await kv.set("a", "x");
   assertEquals(
     cluster.seen.at(-1)!.headers.get("pontoon-forward"),
     "never",
-    "its leader is not lost",
+    "the client still knows the leader",
   );
 });
 
-Deno.test("a hedged stale read goes on to the replica that answers, and remembers which one did not", async () => {
+Deno.test("a hedged stale read fails over, and later reads avoid the failed replica", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect({ hedgeAfterMs: 1000 });
   await kv.set("a", "x");
@@ -337,7 +337,7 @@ Deno.test("a hedged stale read goes on to the replica that answers, and remember
   assertEquals(reads.filter(({ node }) => node === first).length, 1);
 });
 
-Deno.test("hooks tell every attempt and every call", async () => {
+Deno.test("hooks report every attempt and every call", async () => {
   const cluster = new FakeCluster();
   const calls: CallEvent[] = [];
   const attempts: string[] = [];
@@ -357,7 +357,7 @@ Deno.test("hooks tell every attempt and every call", async () => {
   ]);
 });
 
-Deno.test("connect() says so when nobody tells a map", async () => {
+Deno.test("connect() fails if no node returns a map or its arguments are invalid", async () => {
   const cluster = new FakeCluster();
   for (let i = 0; i < 3; i++) cluster.down.add(i);
   const error = await assertRejects(() => cluster.connect({ timeoutMs: 50 }), PontoonError);
@@ -367,7 +367,7 @@ Deno.test("connect() says so when nobody tells a map", async () => {
   await assertRejects(() => cluster.connect({ timeoutMs: 0 }), RangeError);
 });
 
-Deno.test("connect() needs one seed that answers", async () => {
+Deno.test("connect() needs only one reachable seed", async () => {
   const cluster = new FakeCluster();
   cluster.down.add(0);
   cluster.leader = 1;
@@ -376,7 +376,7 @@ Deno.test("connect() needs one seed that answers", async () => {
   assertEquals((await kv.set("a", "x")).ok, true);
 });
 
-Deno.test("a token is in every request, and https of the seed holds for all nodes", async () => {
+Deno.test("every request carries the current bearer token and uses the seed's scheme", async () => {
   const seen: string[] = [];
   const cluster = new FakeCluster();
   const fetcher = (input: RequestInfo | URL, init?: RequestInit) => {
@@ -400,7 +400,7 @@ Deno.test("a token is in every request, and https of the seed holds for all node
   );
 });
 
-Deno.test("the view of the cluster comes from a node that knows a map", async () => {
+Deno.test("admin.view() skips nodes that have no cluster map yet", async () => {
   const cluster = new FakeCluster();
   let starting = false;
   const asked: string[] = [];

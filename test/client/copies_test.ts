@@ -27,7 +27,7 @@ async function fill(kv: Kv): Promise<void> {
   await kv.set("other", 1);
 }
 
-Deno.test("stale reads below the prefix come from memory, everything else from the cluster", async () => {
+Deno.test("the cache serves stale reads under its prefix, and the cluster serves all other reads", async () => {
   const cluster = newCluster();
   await using writer = await cluster.connect();
   await fill(writer);
@@ -54,7 +54,7 @@ Deno.test("stale reads below the prefix come from memory, everything else from t
   assertEquals(asked(cluster), 3);
 });
 
-Deno.test("a copy follows changes, and never answers without what its client has written", async () => {
+Deno.test("a cache picks up other clients' changes and always reflects its own client's writes", async () => {
   const cluster = newCluster();
   await using writer = await cluster.connect();
   await fill(writer);
@@ -64,7 +64,7 @@ Deno.test("a copy follows changes, and never answers without what its client has
   assertEquals((await kv.get("config/a", STALE)).value, "mine");
   await writer.set("config/b", "theirs");
   await writer.delete("config/c");
-  await until("the copy has them", 10_000, async () => {
+  await until("the cache has both changes", 10_000, async () => {
     const [b, c] = [await kv.get("config/b", STALE), await kv.get("config/c", STALE)];
     return b.value === "theirs" && c.revision === 0 && asked(cluster) === 0;
   });
@@ -72,7 +72,7 @@ Deno.test("a copy follows changes, and never answers without what its client has
   assertEquals(asked(cluster), 0);
 });
 
-Deno.test("lists come from memory, too, and go on where they ended", async () => {
+Deno.test("a cache serves lists and resumes them from a cursor", async () => {
   const cluster = newCluster();
   await using writer = await cluster.connect();
   await fill(writer);
@@ -107,7 +107,7 @@ Deno.test("lists come from memory, too, and go on where they ended", async () =>
   assertEquals(asked(cluster) > 0, true);
 });
 
-Deno.test("a copy that can't follow is made anew, and one that grows too large ends", async () => {
+Deno.test("a cache reloads after history-gone, and closes when it exceeds maxBytes", async () => {
   const cluster = newCluster();
   await using writer = await cluster.connect();
   await fill(writer);
@@ -118,13 +118,13 @@ Deno.test("a copy that can't follow is made anew, and one that grows too large e
     target.startsWith("/watch") && refused++ === 0 ? problemAnswer(410, "history-gone") : undefined;
   await writer.set("config/a", "after the gap");
   await until(
-    "it is made anew",
+    "the cache reloads",
     10_000,
     async () => (await kv.get("config/a", STALE)).value !== null && refused > 1,
   );
   assertEquals((await kv.get("config/a", STALE)).value, "after the gap");
   await writer.set("config/large", "x".repeat(20_000));
-  await until("it has ended", 10_000, () => copy.error !== undefined);
+  await until("the cache closes", 10_000, () => copy.error !== undefined);
   assertEquals(copy.error!.code, "copy-too-large");
   asked(cluster);
   assertEquals((await kv.get("config/a", STALE)).value, "after the gap");
@@ -136,7 +136,7 @@ Deno.test("a copy that can't follow is made anew, and one that grows too large e
   assertEquals(error.code, "copy-too-large");
 });
 
-Deno.test("a copy that keeps what is read asks once for each key, until it changes", async () => {
+Deno.test("a read-through cache fetches each key once until the key changes", async () => {
   const cluster = newCluster();
   await using writer = await cluster.connect();
   await fill(writer);
@@ -155,7 +155,7 @@ Deno.test("a copy that keeps what is read asks once for each key, until it chang
   assertEquals(copy.size, 1);
 });
 
-Deno.test("a copy lists nothing by itself while it lacks a partition that has had no leader", async () => {
+Deno.test("a cache serves no lists while it lacks a leaderless partition", async () => {
   const cluster = newCluster();
   const { map } = cluster;
   cluster.map = () => {
@@ -180,7 +180,7 @@ Deno.test("a copy lists nothing by itself while it lacks a partition that has ha
   assertEquals(asked(cluster), 1);
 });
 
-Deno.test("the old contents go on answering while the copy is made anew", async () => {
+Deno.test("the old contents serve reads while a cache reloads", async () => {
   const cluster = newCluster();
   await using writer = await cluster.connect();
   await fill(writer);
@@ -201,7 +201,7 @@ Deno.test("the old contents go on answering while the copy is made anew", async 
   released.resolve(undefined);
 });
 
-Deno.test("a copy's age counts from before it was asked for, and a key's time, too", async () => {
+Deno.test("a cache's age and its TTLs count from the start of the request", async () => {
   const cluster = newCluster();
   await using writer = await cluster.connect();
   await writer.set("config/short", "lived", { ttlMs: 100 });
@@ -218,7 +218,7 @@ Deno.test("a copy's age counts from before it was asked for, and a key's time, t
   assertEquals(asked(cluster), 1);
 });
 
-Deno.test("what was read is not kept if a poll has told of its change meanwhile", async () => {
+Deno.test("a read is not cached if a poll delivered a newer change in the meantime", async () => {
   const cluster = newCluster();
   await using writer = await cluster.connect();
   await fill(writer);
@@ -233,14 +233,14 @@ Deno.test("what was read is not kept if a poll has told of its change meanwhile"
     const { text, headers } = await cluster.api.get(target);
     await writer.set("config/text", "new");
     const before = polls;
-    await until("the change was told", 10_000, () => polls > before + 1);
+    await until("a poll delivers the change", 10_000, () => polls > before + 1);
     return new Response(text, { headers });
   };
   assertEquals((await kv.get("config/text", STALE)).value, "plain");
   assertEquals((await kv.get("config/text", STALE)).value, "new");
 });
 
-Deno.test("an age goes by the clock that has moved more", () => {
+Deno.test("age is measured by the clock that advanced more", () => {
   let [monotonicMs, wallMs] = [1000, 5000];
   const ages = new Ages(() => monotonicMs, () => wallMs);
   const moment = ages.now();

@@ -29,8 +29,8 @@ function misfortune(cluster: FakeCluster, random: () => number): Fate {
   return undefined;
 }
 
-for (const way of ["by themselves", "together"]) {
-  Deno.test(`what the SDK says of a write is true, whatever happens to calls that go ${way}`, () => {
+for (const way of ["separately", "together"]) {
+  Deno.test(`reported outcomes are correct under random faults when calls are sent ${way}`, () => {
     return outcomesAreTrue(way === "together" ? Level.Calls : Level.First);
   });
 }
@@ -54,7 +54,7 @@ async function outcomesAreTrue(level: number): Promise<void> {
             ? await kv.set(key, i, { ifRevision: 0 })
             : await kv.atomic().check({ key, revision: 0 }).set(key, i).commit();
           // A second execution would conflict with the first.
-          assertEquals(result.ok, true, `seed ${seed}: ${key} was done twice`);
+          assertEquals(result.ok, true, `seed ${seed}: ${key} was applied twice`);
           said.set(key, "done");
         } catch (error) {
           if (!(error instanceof PontoonError)) throw error;
@@ -68,7 +68,9 @@ async function outcomesAreTrue(level: number): Promise<void> {
       outcomes[outcome]++;
       const { revision } = await kv.get(key, { timeoutMs: 5000 });
       if (outcome === "done") assert(revision > 0, `seed ${seed}: ${key} is lost`);
-      if (outcome === "none") assertEquals(revision, 0, `seed ${seed}: ${key} was done after all`);
+      if (outcome === "none") {
+        assertEquals(revision, 0, `seed ${seed}: ${key} was applied despite outcome none`);
+      }
     }
   }
   assert(outcomes.done > SEEDS * WORKERS, JSON.stringify(outcomes));

@@ -5,7 +5,7 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { PontoonError } from "../../src/client/mod.ts";
 import { FakeCluster } from "./fake_cluster.ts";
 
-Deno.test("an increment answers the exact sum, and a lost answer counts once", async () => {
+Deno.test("an increment returns the exact sum and is applied once if its response is lost", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   assertEquals(await kv.increment("n"), { ok: true, value: 1n, revision: 1 });
@@ -16,7 +16,7 @@ Deno.test("an increment answers the exact sum, and a lost answer counts once", a
   assertEquals((await kv.get("n")).value, String(2n ** 60n + 1n));
 });
 
-Deno.test("an increment keeps to conditions and bounds, and says what else was wrong", async () => {
+Deno.test("an increment honors preconditions and bounds, and rejects fractions", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   await kv.increment("n", 1, { ttlMs: 5000 });
@@ -28,7 +28,7 @@ Deno.test("an increment keeps to conditions and bounds, and says what else was w
   await assertRejects(() => kv.increment("n", 0.5), RangeError);
 });
 
-Deno.test("a transaction of the SDK computes", async () => {
+Deno.test("a transaction returns the results of increment and append", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   const { results } = await kv.txn({
@@ -40,7 +40,7 @@ Deno.test("a transaction of the SDK computes", async () => {
   ]);
 });
 
-Deno.test("a transaction of the SDK answers what a key held before", async () => {
+Deno.test("a transaction returns a key's previous state on request", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   await kv.set("a", { n: 1 });

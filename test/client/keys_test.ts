@@ -52,7 +52,7 @@ const awkward = fc.constantFrom<Key>(
 );
 const anyKey: fc.Arbitrary<Key> = fc.oneof(bytes, text, awkward);
 
-Deno.test("a key is the same bytes at the node, whatever they are", () => {
+Deno.test("any key reaches the node as the same bytes", () => {
   fc.assert(
     fc.property(anyKey, (key) => {
       const latin1 = latin1OfKey(key);
@@ -63,7 +63,7 @@ Deno.test("a key is the same bytes at the node, whatever they are", () => {
   );
 });
 
-Deno.test("entries come back under the key they were set with, and no other", async () => {
+Deno.test("any key can be set, read and deleted", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   await fc.assert(
@@ -79,7 +79,7 @@ Deno.test("entries come back under the key they were set with, and no other", as
   );
 });
 
-Deno.test("transactions name any key", async () => {
+Deno.test("transactions accept any key", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   await fc.assert(
@@ -98,7 +98,7 @@ Deno.test("transactions name any key", async () => {
   );
 });
 
-Deno.test("values keep what they are: text, bytes, JSON", async () => {
+Deno.test("strings, bytes and JSON values keep their type", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   const values = [
@@ -127,7 +127,7 @@ Deno.test("values keep what they are: text, bytes, JSON", async () => {
   }
 });
 
-Deno.test("values of any JSON and text round-trip", async () => {
+Deno.test("arbitrary strings, bytes and JSON values round-trip", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   const value = fc.oneof(
@@ -144,7 +144,7 @@ Deno.test("values of any JSON and text round-trip", async () => {
   );
 });
 
-Deno.test("what can't be kept as it is, is refused before anything is sent", async () => {
+Deno.test("invalid keys, values and options are rejected before anything is sent", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   const refused: [Key, unknown][] = [
@@ -169,7 +169,7 @@ Deno.test("what can't be kept as it is, is refused before anything is sent", asy
   assertEquals(cluster.seen.length, 0);
 });
 
-Deno.test("content types, conditions and times to live are the cluster's", async () => {
+Deno.test("content types, preconditions and TTLs are passed to the cluster", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   await kv.set("page", "<p>", { contentType: "text/html", ttlMs: 1500 });
@@ -190,7 +190,7 @@ Deno.test("content types, conditions and times to live are the cluster's", async
   assertEquals(await kv.delete("none"), { ok: true, deleted: false, revision: 0 });
 });
 
-Deno.test("JSON can be had as the text that was put", async () => {
+Deno.test("json: text returns a JSON value verbatim", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   const text = ' { "n": 12345678901234567890,\n "value": "\\"}", "n": [1.0] }\n';

@@ -36,7 +36,7 @@ async function inLine({ api }: FakeCluster, count: number): Promise<void> {
   while (api.node.store.size < count) await new Promise((resolve) => setTimeout(resolve, 1));
 }
 
-Deno.test("a free lock takes one call, the next one in line is told by one answer", async () => {
+Deno.test("a free lock takes one call, and a waiter is woken by one long poll", async () => {
   using cluster = new Cluster();
   await using kv = await cluster.connect();
   const first = await kv.lock(NAME);
@@ -50,7 +50,7 @@ Deno.test("a free lock takes one call, the next one in line is told by one answe
   await second.release();
 });
 
-Deno.test("a lock may have a name as long as a key allows", async () => {
+Deno.test("a lock name can be almost as long as a key", async () => {
   using cluster = new Cluster();
   await using kv = await cluster.connect();
   const name = "x".repeat(4000);
@@ -61,7 +61,7 @@ Deno.test("a lock may have a name as long as a key allows", async () => {
   await (await next).release();
 });
 
-Deno.test("many clients of one line get it in their order", async () => {
+Deno.test("waiters acquire a lock in FIFO order", async () => {
   using cluster = new Cluster();
   await using kv = await cluster.connect();
   const first = await kv.lock(NAME);
@@ -77,7 +77,7 @@ Deno.test("many clients of one line get it in their order", async () => {
   assertEquals(tokens.length, 9);
 });
 
-Deno.test("a lock is handed on by nodes that can't keep a client waiting", async () => {
+Deno.test("a lock is handed over on a cluster without long polls", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   const first = await kv.lock(NAME);
@@ -89,7 +89,7 @@ Deno.test("a lock is handed on by nodes that can't keep a client waiting", async
   await assertRejects(() => kv.lock(NAME, { timeoutMs: 100 }));
 });
 
-Deno.test("a client whose place was given up while it waited takes another one", async () => {
+Deno.test("a waiter whose entry is removed rejoins the queue", async () => {
   using cluster = new Cluster();
   await using kv = await cluster.connect();
   const first = await kv.lock(NAME);
@@ -102,17 +102,17 @@ Deno.test("a client whose place was given up while it waited takes another one",
   await (await next).release();
 });
 
-Deno.test("a lock that was granted after its time is not held for a moment", async () => {
+Deno.test("a lock whose TTL expired before the response arrived is never held", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   cluster.fate = async ({ target }) => {
     if (target === "/txn") await new Promise((resolve) => setTimeout(resolve, 520));
     return undefined;
   };
-  await assertRejects(() => kv.lock(NAME, { ttlMs: 500 }), Error, "is lost");
+  await assertRejects(() => kv.lock(NAME, { ttlMs: 500 }), Error, "was lost");
 });
 
-Deno.test("a client that closes waits for no lock", async () => {
+Deno.test("close() rejects a pending lock()", async () => {
   using cluster = new Cluster();
   await using holder = await cluster.connect();
   await using _held = await holder.lock(NAME);

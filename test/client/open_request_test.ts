@@ -29,7 +29,7 @@ function serve(open: (request: Request, api: Api) => Response | Promise<Response
   return { api, seen, server, url: `http://127.0.0.1:${server.addr.port}` };
 }
 
-Deno.test("calls go over one request once the node has answered it, and by new ones after it is lost", async () => {
+Deno.test("calls use the stream once the node accepts it, and fall back when it is lost", async () => {
   const bodies: ReadableStream[] = [];
   const { api, seen, server, url } = serve(async (request) => {
     const response = await api.app.fetch(request);
@@ -53,7 +53,7 @@ Deno.test("calls go over one request once the node has answered it, and by new o
   await server.shutdown();
 });
 
-Deno.test("where something holds open requests back, or answers them in its own way, calls go on without", async () => {
+Deno.test("calls use separate requests if a proxy buffers the stream or responds to it", async () => {
   const held = Promise.withResolvers<Response>();
   for (const answer of [() => held.promise, () => new Response("<html>\n"), () => new Response()]) {
     const { seen, server, url } = serve(answer);
@@ -92,7 +92,7 @@ function trickle(answer: string) {
 const chunk = (text: string) =>
   `${new TextEncoder().encode(text).length.toString(16)}\r\n${text}\r\n`;
 
-Deno.test("an open request reads its answers however they are cut", async () => {
+Deno.test("the stream parses responses that are split at any byte", async () => {
   const head = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nx: y\r\n\r\n";
   const line = '{"line":1,"answers":[[0,200,7,{"value":"日本 é"}]]}\n';
   const server = trickle(
@@ -115,15 +115,15 @@ Deno.test("an open request reads its answers however they are cut", async () => 
   assertEquals(Number.parseInt(size, 16), new TextEncoder().encode(sentLine).length - 2);
 });
 
-Deno.test("an open request ends at an answer that is none to it, or is over", async () => {
+Deno.test("the stream closes on an invalid or finished response", async () => {
   const chunked = "Transfer-Encoding: chunked\r\n\r\n";
   const greeting = chunk('{"line":0,"answers":[]}\n');
   for (
     const [answer, reason] of [
-      [`HTTP/1.1 401 Unauthorized\r\n${chunked}${greeting}`, "no answer to a streamed request"],
-      ["HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello", "no answer to a streamed request"],
-      [`HTTP/1.1 200 OK\r\n${chunked}<html>\r\n`, "no chunk"],
-      [`HTTP/1.1 200 OK\r\n${chunked}${greeting}0\r\n\r\n`, "ended the connection"],
+      [`HTTP/1.1 401 Unauthorized\r\n${chunked}${greeting}`, "response is not a chunked 200"],
+      ["HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello", "response is not a chunked 200"],
+      [`HTTP/1.1 200 OK\r\n${chunked}<html>\r\n`, "invalid chunk size"],
+      [`HTTP/1.1 200 OK\r\n${chunked}${greeting}0\r\n\r\n`, "closed the connection"],
     ]
   ) {
     const server = trickle(answer);

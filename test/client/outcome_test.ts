@@ -63,7 +63,7 @@ Deno.test("close() waits for every round of a batch", async () => {
 });
 
 for (const [canLeave, outcome] of [[true, "none"], [false, "unknown"]]) {
-  Deno.test(`a failed lock attempt is ${outcome} if it can${canLeave ? "" : "not"} leave the line`, async () => {
+  Deno.test(`a failed lock attempt is ${outcome} if it can${canLeave ? "" : "not"} leave the wait queue`, async () => {
     for (const method of ["lock", "tryLock"]) {
       const cluster = new FakeCluster();
       await using holder = await cluster.connect();

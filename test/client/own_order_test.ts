@@ -41,7 +41,7 @@ Deno.test("reads of one key in a batch never go back in time", async () => {
   assert(values[0] !== values[1], "each read has its own value");
 });
 
-Deno.test("a copy does not serve keys that its client has cleared", async () => {
+Deno.test("a cache does not serve keys that its client has cleared", async () => {
   const cluster = newCluster();
   await using kv = await cluster.connect();
   for (const key of ["app/session/1", "app/session/2", "app/user"]) await kv.set(key, "x");
@@ -53,7 +53,7 @@ Deno.test("a copy does not serve keys that its client has cleared", async () => 
   assertEquals(await listKeys(kv, "app/"), ["app/user"]);
 });
 
-Deno.test("a list that a copy cannot serve does not miss own writes at a lagging replica", async () => {
+Deno.test("a list that a cache cannot serve does not miss own writes at a lagging replica", async () => {
   for (const keep of [undefined, "read"]) {
     const cluster = newCluster();
     await using kv = await cluster.connect();

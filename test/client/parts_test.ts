@@ -15,7 +15,7 @@ import { EventParser } from "../../src/client/watches/sse.ts";
 import { verdictOf } from "../../src/client/calls/verdict.ts";
 import { problemAnswer } from "./fake_cluster.ts";
 
-Deno.test("memberSlices() and elementSlices() find what JSON.parse() does, in any spelling", () => {
+Deno.test("memberSlices() and elementSlices() agree with JSON.parse() for any formatting", () => {
   const spaced = (value: unknown, space: number) => JSON.stringify(value, null, space);
   fc.assert(fc.property(fc.jsonValue(), fc.jsonValue(), fc.nat(3), (a, b, space) => {
     const text = spaced({ a, 'b"\\': [a, b], c: b }, space);
@@ -44,7 +44,7 @@ function textOfMember(text: string, name: string, value: unknown): string {
 
 const ID = "0".repeat(32);
 
-Deno.test("Session never acknowledges an open sequence, and all that are not", () => {
+Deno.test("Session acknowledges everything before the oldest open write, and nothing after it", () => {
   const session = new Session(ID, new Alarms());
   const a = session.tryOpen(1)!;
   const b = session.tryOpen(1)!;
@@ -59,7 +59,7 @@ Deno.test("Session never acknowledges an open sequence, and all that are not", (
   assertEquals(session.header(c, true), `${ID};seq=4;ack=3;quick`);
 });
 
-Deno.test("Session makes writes wait when one stays open for long, and lets them go on", async () => {
+Deno.test("Session blocks writes while a partition's window is full", async () => {
   const alarms = new Alarms();
   const session = new Session(ID, alarms);
   const stuck = session.tryOpen(1)!;
@@ -70,7 +70,7 @@ Deno.test("Session makes writes wait when one stays open for long, and lets them
     session.close(ticket);
   }
   assertEquals(opened, SESSION_WINDOW - 1);
-  assert(session.tryOpen(2) !== undefined, "another partition waits too");
+  assert(session.tryOpen(2) !== undefined, "another partition must not be blocked");
   const moved = session.whenMoved([1], performance.now() + 60_000);
   session.close(stuck);
   await moved;
@@ -88,7 +88,7 @@ const document = (epoch: number, leader?: string, clusterId = "c") => ({
   ],
 });
 
-Deno.test("Routing goes by the newest epoch, and takes leaders of its own epoch where it has none", () => {
+Deno.test("Routing adopts newer epochs, and otherwise only fills in unknown leaders", () => {
   const pool = new NodePool(["seed:1"]);
   const routing = new Routing(pool);
   assertEquals(routing.adopt(document(5, "a")), true);
@@ -100,14 +100,18 @@ Deno.test("Routing goes by the newest epoch, and takes leaders of its own epoch 
   routing.adopt(document(5, "b"));
   assertEquals(routing.leaderOf(1)?.url, "http://h2:1");
   assertEquals(routing.adopt(document(6)), true);
-  assertEquals(routing.leaderOf(1)?.url, "http://h2:1", "a map that names no leader is no news");
+  assertEquals(
+    routing.leaderOf(1)?.url,
+    "http://h2:1",
+    "a map without a leader keeps the known leader",
+  );
   assertEquals(routing.partitions, [1, 2]);
   const found = new Set(Array.from({ length: 100 }, (_, i) => routing.partitionOf(`k${i}`)));
   assertEquals([...found].sort(), [1, 2]);
   assertThrows(() => routing.adopt(document(7, "a", "other")), TypeError, "of cluster other");
 });
 
-Deno.test("NodePool prefers the nearest that answers, and spares what failed", () => {
+Deno.test("NodePool prefers the lowest latency and avoids failed nodes", () => {
   const pool = new NodePool(["s:1"]);
   const [a, b] = ["http://a:1", "http://b:1"].map((url) => pool.at(url));
   pool.setMembers([a, b].map(({ url }) => ({ nodeId: url, name: url, url })));
@@ -118,10 +122,10 @@ Deno.test("NodePool prefers the nearest that answers, and spares what failed", (
   assertEquals(pool.nearest([a, b], 0, new Set([b])), a);
   b.failed(0);
   assertEquals(pool.nearest([a, b], 10, none), a);
-  assertEquals(pool.nearest([a, b], 200, none), b, "it is tried again");
+  assertEquals(pool.nearest([a, b], 200, none), b, "a failed node is retried after its backoff");
   a.failed(0, 5000);
   b.failed(0, 1000);
-  assertEquals(pool.nearest([a, b], 10, none), b, "all failed: the one that is due first");
+  assertEquals(pool.nearest([a, b], 10, none), b, "if all nodes failed, the earliest backoff wins");
   assertEquals(pool.candidates(10).map(({ url }) => url), [
     "http://s:1",
     "http://b:1",
@@ -129,7 +133,7 @@ Deno.test("NodePool prefers the nearest that answers, and spares what failed", (
   ]);
 });
 
-Deno.test("NodePool finds a near node again that was slow at first", () => {
+Deno.test("NodePool returns to a near node after one slow response", () => {
   const pool = new NodePool(["near:1", "far:1"]);
   const [near, far] = ["http://near:1", "http://far:1"].map((url) => pool.at(url));
   near.answered(150, 0); // The node was busy.
@@ -139,7 +143,7 @@ Deno.test("NodePool finds a near node again that was slow at first", () => {
   assertEquals(pool.nearest([near, far], 0, new Set()), near);
 });
 
-Deno.test("firstAnswer() starts the next when one fails or is slow, and stops the others", async () => {
+Deno.test("firstAnswer() tries the next candidate after a failure or a delay, and aborts the rest", async () => {
   const alarms = new Alarms();
   const stopped: string[] = [];
   const ask = (name: string, signal: AbortSignal) =>
@@ -194,14 +198,14 @@ for (
   });
 }
 
-Deno.test("verdictOf() takes a proxy's page for an answer that proves nothing", async () => {
+Deno.test("verdictOf() treats a proxy's error page as retryable with outcome unknown", async () => {
   const answer = await HttpAnswer.of(new Response("<html>Bad gateway", { status: 502 }));
   const verdict = verdictOf(answer, true);
   assertEquals(verdict.kind, "retry");
   if (verdict.kind === "retry") assertEquals(verdict.error.outcome, "unknown");
 });
 
-Deno.test("EventParser gives the same events however the stream is cut", () => {
+Deno.test("EventParser returns the same events however the stream is split", () => {
   const stream = ": hello\n\nevent: put\nid: 1\ndata: {}\n\nid: 2\ndata:a\ndata: b\n\nevent: x\n\n";
   const expected = [
     { event: "put", id: "1", data: "{}" },
@@ -216,7 +220,7 @@ Deno.test("EventParser gives the same events however the stream is cut", () => {
   }));
 });
 
-Deno.test("roundsOf() lets operations on one key wait for each other only where it shows", () => {
+Deno.test("roundsOf() orders operations on one key only where the order is observable", () => {
   const put = (ifRevision?: number) => ({ op: "put", key: "a", value: 1, ifRevision }) as const;
   const get = { op: "get", key: "a" } as const;
   const rounds = (...operations: Parameters<typeof roundsOf>[0]) =>
@@ -228,7 +232,7 @@ Deno.test("roundsOf() lets operations on one key wait for each other only where 
   assertEquals(rounds(put(0), put(7), { op: "delete", key: "a" }), [0, 1, 2]);
 });
 
-Deno.test("alarms that are due together ring once each, but for those that an earlier one cancels", async () => {
+Deno.test("alarms with the same deadline fire once each, unless an earlier one cancels them", async () => {
   const alarms = new Alarms();
   const rung: string[] = [];
   const atMs = performance.now();

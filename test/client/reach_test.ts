@@ -6,7 +6,7 @@ import { FakeCluster, problemAnswer } from "./fake_cluster.ts";
 
 const TUNNEL = "http://localhost:9";
 
-Deno.test("one address is enough where the members' own lead nowhere", async () => {
+Deno.test("a client works through one proxy address if the members' addresses are unreachable", async () => {
   const cluster = new FakeCluster();
   cluster.entrances.set(TUNNEL, 1);
   for (const node of [0, 1, 2]) cluster.hidden.add(node);
@@ -25,14 +25,14 @@ Deno.test("one address is enough where the members' own lead nowhere", async () 
   assert(cluster.seen.every(({ node }) => node === 1));
 });
 
-Deno.test("members are asked themselves once they are known to be reached", async () => {
+Deno.test("a client contacts members directly once a probe has reached them", async () => {
   const cluster = new FakeCluster();
   cluster.entrances.set(TUNNEL, 1);
   await using kv = await cluster.connect({}, [TUNNEL]);
   do await kv.get("a"); while (cluster.seen.at(-1)?.node !== cluster.leader);
 });
 
-Deno.test("an administrative change goes to a node that answers, not to one that is gone", async () => {
+Deno.test("an admin operation fails over from a node that is down", async () => {
   for (const gone of [0, 1, 2]) {
     const cluster = new FakeCluster();
     cluster.fate = () => Response.json({});
@@ -43,16 +43,19 @@ Deno.test("an administrative change goes to a node that answers, not to one that
   }
 });
 
-Deno.test("a write that reached nobody had no effect, and the address is named", async () => {
+Deno.test("a write that reached no node has outcome none, and the error names an address", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect({ timeoutMs: 200 });
   for (const node of [0, 1, 2]) cluster.down.add(node);
-  const error = await assertRejects(() => kv.set("a", "x"), PontoonError, "gave no answer");
+  const error = await assertRejects(() => kv.set("a", "x"), PontoonError, "did not respond");
   assertEquals([error.code, error.outcome], ["deadline", "none"]);
-  assert(/http:\/\/n[123]:1 gave no answer: connection refused/.test(error.message), error.message);
+  assert(
+    /http:\/\/n[123]:1 did not respond: connection refused/.test(error.message),
+    error.message,
+  );
 });
 
-Deno.test("a node that looks for a leader to the end says so before the client gives up", async () => {
+Deno.test("a node's no-leader error arrives before the client's deadline", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect({ timeoutMs: 500 });
   cluster.fate = ({ headers }) =>
@@ -64,7 +67,7 @@ Deno.test("a node that looks for a leader to the end says so before the client g
   assertEquals([error.code, error.outcome], ["deadline", "none"]);
 });
 
-Deno.test("a write without a condition has no conflict to look for", async () => {
+Deno.test("the result type of an unconditional write excludes Conflict", async () => {
   await using kv = await new FakeCluster().connect();
   // This compiles only if neither result is a union.
   const { created } = await kv.set("a", "x", { ttlMs: 1000 });

@@ -42,7 +42,7 @@ async function watchTen(kv: Kv): Promise<KvWatch<unknown>[]> {
   return watches;
 }
 
-Deno.test("ten watches of a client take one connection to a node", async () => {
+Deno.test("ten watches share one connection", async () => {
   const cluster = newCluster();
   await using kv = await cluster.connect();
   const watches = await watchTen(kv);
@@ -54,7 +54,7 @@ Deno.test("ten watches of a client take one connection to a node", async () => {
   assertEquals(calls(cluster), { GET: 1, POST: 9, DELETE: 5 });
 });
 
-Deno.test("a node that knows no names of watches gives each its own stream", async () => {
+Deno.test("each watch gets a separate stream if the node cannot multiplex", async () => {
   const cluster = newCluster();
   cluster.fate = ({ target }) =>
     target.includes("name=") ? problemAnswer(400, "invalid-parameter") : undefined;
@@ -63,7 +63,7 @@ Deno.test("a node that knows no names of watches gives each its own stream", asy
   assertEquals(calls(cluster).POST, undefined);
 });
 
-Deno.test("an address that leads to another node each time gives each watch its own stream", async () => {
+Deno.test("each watch gets a separate stream behind a load balancer", async () => {
   const cluster = newCluster();
   cluster.fate = ({ method, target }) =>
     method === "POST" && target.startsWith("/watch") ? problemAnswer(404, "not-found") : undefined;
@@ -71,7 +71,7 @@ Deno.test("an address that leads to another node each time gives each watch its 
   await watchTen(kv);
 });
 
-Deno.test("a caller that takes its time holds up no other watch, and misses nothing", async () => {
+Deno.test("a slow consumer blocks no other watch and misses no event", async () => {
   const cluster = newCluster();
   await using kv = await cluster.connect();
   await using slow = kv.watch({ prefix: "" });
@@ -82,10 +82,10 @@ Deno.test("a caller that takes its time holds up no other watch, and misses noth
   for (const key of keys) await cluster.api.put(`/key/${key}`, "x");
   assertEquals(await following, keys);
   assertEquals(await keysOf(slow, keys.length), keys);
-  assert(calls(cluster).DELETE > 0, "it left the stream for a while");
+  assert(calls(cluster).DELETE > 0, "the slow watch should have left the stream");
 });
 
-Deno.test("the first watch's refusal is its own: the others get their stream", async () => {
+Deno.test("a rejection of the first watch does not affect the others", async () => {
   const cluster = newCluster();
   await using kv = await cluster.connect();
   const wrong = kv.watch({ prefix: "a" }, { after: "none" });

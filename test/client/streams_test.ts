@@ -25,7 +25,7 @@ function pages(seen: Seen): Response {
   return Response.json({ keys, cursor, watchCursor: `w${start}`, applied: {} });
 }
 
-Deno.test("list() gives every page's entries, and the first page's watch cursor", async () => {
+Deno.test("list() yields all pages and keeps the first page's watch cursor", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   cluster.fate = pages;
@@ -48,7 +48,7 @@ Deno.test("list() retries a page that fails, and stops at its limit", async () =
   assertEquals(new Set(keys).size, 7);
 });
 
-Deno.test("list() fetches one page ahead and no more, and none after its caller has left", async () => {
+Deno.test("list() prefetches one page, and stops when the loop exits", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   cluster.fate = pages;
@@ -58,7 +58,7 @@ Deno.test("list() fetches one page ahead and no more, and none after its caller 
   assertEquals(cluster.seen.length, 2);
 });
 
-Deno.test("list() asks for what it was told", async () => {
+Deno.test("list() encodes its selector and options as query parameters", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   cluster.fate = pages;
@@ -85,7 +85,7 @@ Deno.test("list() asks for what it was told", async () => {
   assertEquals(await kv.count({ prefix: "a" }), 12);
 });
 
-Deno.test("list() that goes on with a wrong cursor is refused", async () => {
+Deno.test("list() fails on an invalid cursor", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   cluster.fate = () => problemAnswer(400, "invalid-cursor");
@@ -130,7 +130,7 @@ async function take<T>(events: AsyncIterator<WatchEvent<T>>, count: number): Pro
   return taken;
 }
 
-Deno.test("watch() goes on behind the last event, at another node, whatever ended the stream", async () => {
+Deno.test("watch() resumes after the last event at another node, however the stream ended", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   const streams = [
@@ -151,7 +151,7 @@ Deno.test("watch() goes on behind the last event, at another node, whatever ende
   for (let i = 1; i < 3; i++) assert(cluster.seen[i].node !== cluster.seen[i - 1].node);
 });
 
-Deno.test("watch() gives progress if it is asked to, and begins behind a cursor", async () => {
+Deno.test("watch() yields progress events on request and starts after a cursor", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   cluster.fate = () => stream(PROGRESS + put("a", 1), "open");
@@ -162,7 +162,7 @@ Deno.test("watch() gives progress if it is asked to, and begins behind a cursor"
 });
 
 for (const way of ["before the stream", "within the stream"]) {
-  Deno.test(`watch() says so when its history is gone, ${way}`, async () => {
+  Deno.test(`watch() throws a history-gone error that arrives ${way}`, async () => {
     const cluster = new FakeCluster();
     await using kv = await cluster.connect();
     const gone = { code: "history-gone", status: 410, retryable: false, detail: "scan again" };
@@ -177,7 +177,7 @@ for (const way of ["before the stream", "within the stream"]) {
   });
 }
 
-Deno.test("watch() ends quietly by its signal, by return, and with its client", async () => {
+Deno.test("watch() ends without an error on abort, return() and client close", async () => {
   const cluster = new FakeCluster();
   const kv = await cluster.connect();
   cluster.fate = () => stream(PROGRESS, "open");
@@ -200,7 +200,7 @@ Deno.test("watch() ends quietly by its signal, by return, and with its client", 
   assertEquals((await last).done, true);
 });
 
-Deno.test("no more watches are open than maxWatches", async () => {
+Deno.test("at most maxWatches watches are open", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect({ maxWatches: 1 });
   cluster.fate = () => stream(PROGRESS, "open");
@@ -217,7 +217,7 @@ Deno.test("no more watches are open than maxWatches", async () => {
   await second.return();
 });
 
-Deno.test("batch() gives each operation its own result, and repeats what may still succeed", async () => {
+Deno.test("batch() returns a result per operation and retries transient errors", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   cluster.api.node.valueSizeBytesMax = 100;
@@ -251,7 +251,7 @@ Deno.test("batch() gives each operation its own result, and repeats what may sti
   assertEquals([revision, refused], [1, 2]);
 });
 
-Deno.test("batch() says what became of each operation when its deadline passes", async () => {
+Deno.test("batch() reports each operation's outcome at the deadline", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   cluster.fate = () => "before";
@@ -270,6 +270,6 @@ Deno.test("getMany() keeps the order of its keys", async () => {
   assertEquals(entries.map(({ key, value }) => [key, value]), [["b", null], ["a", "of a"]]);
 });
 
-Deno.test("watch() does not take a node that has nothing to tell for a lost one", () => {
+Deno.test("the watch silence timeout tolerates one missed heartbeat", () => {
   assert(SILENCE_MS_MAX > 2 * PROGRESS_INTERVAL_MS, "one progress event may be late, or lost");
 });

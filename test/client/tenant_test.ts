@@ -29,7 +29,7 @@ function clusterWithToken(prefix: string): FakeCluster {
   return cluster;
 }
 
-Deno.test("a prefix-limited token uses the named objects of its prefix, and no others", async () => {
+Deno.test("a prefix-restricted token can use only the locks, queues and rate limits under its prefix", async () => {
   const cluster = clusterWithToken("é/");
   const tick = setInterval(() => cluster.api.scheduler.runFor(5), 1);
   try {

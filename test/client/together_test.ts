@@ -28,7 +28,7 @@ async function start(options: ConnectOptions = {}) {
 
 const puts = (count: number) => Array.from({ length: count }, (_, i) => `PUT /key/k${i}`);
 
-Deno.test("calls that are made together go in one request, reads and writes apart", async () => {
+Deno.test("concurrent calls share a request, with reads and writes in separate batches", async () => {
   const { cluster, lines, kv } = await start();
   const sets = Array.from({ length: 20 }, (_, i) => kv.set(`k${i}`, i));
   const [entry] = await Promise.all([kv.get("other"), ...sets]);
@@ -38,7 +38,7 @@ Deno.test("calls that are made together go in one request, reads and writes apar
   await kv.close();
 });
 
-Deno.test("getMany() asks a node once, and batch() keeps the order of operations on a key", async () => {
+Deno.test("getMany() sends one request per node, and batch() keeps the order of operations on a key", async () => {
   const { lines, kv } = await start({ maxInFlight: 1 });
   await kv.batch(Array.from({ length: 400 }, (_, i) => ({ op: "put", key: `k${i}`, value: i })));
   lines.length = 0;
@@ -56,20 +56,20 @@ Deno.test("getMany() asks a node once, and batch() keeps the order of operations
   await kv.close();
 });
 
-Deno.test("a line whose answer was lost is sent again, and each of its writes takes effect once", async () => {
+Deno.test("a batch whose response was lost is resent, and each write is applied once", async () => {
   const { cluster, lines, kv } = await start();
   let lost = 0;
   cluster.fate = ({ target }) => target === "/calls" && lost++ < 2 ? "after" : undefined;
   const results = await Promise.all(
     Array.from({ length: 10 }, (_, i) => kv.set(`k${i}`, i, { ifRevision: 0 })),
   );
-  assert(results.every(({ ok }) => ok), "a retry met its own first attempt");
+  assert(results.every(({ ok }) => ok), "a retry conflicted with its first attempt");
   assertEquals(lines[0], puts(10));
   assertEquals(new Set(lines.slice(1).flat()), new Set(puts(10)));
   await kv.close();
 });
 
-Deno.test("a call may take the other way when it is tried again: it is the same request", async () => {
+Deno.test("a batched write that is retried as a separate request is deduplicated", async () => {
   const { cluster, kv } = await start();
   const seen: string[] = [];
   // Lose the response to the first batch.
@@ -104,7 +104,7 @@ async function withSessionOf(cluster: FakeCluster, work: () => Promise<unknown>)
   return { calls: Object.assign(last.calls as any[], { session: last.session }) };
 }
 
-Deno.test("an abort and a deadline end their own call, and what had not left had no effect", async () => {
+Deno.test("an abort or a deadline ends only its own call, and an unsent call has outcome none", async () => {
   const { cluster, lines, kv } = await start();
   const gate = new Gate();
   cluster.fate = ({ target }) => target === "/calls" ? gate.pass() : undefined;
@@ -128,7 +128,7 @@ Deno.test("an abort and a deadline end their own call, and what had not left had
   await kv.close();
 });
 
-Deno.test("long values go by themselves, either way", async () => {
+Deno.test("large values bypass batching in both directions", async () => {
   const { cluster, lines, kv } = await start();
   const long = "x".repeat(70_000);
   await Promise.all([kv.set("long", long), kv.set("short", "x")]);
@@ -140,7 +140,7 @@ Deno.test("long values go by themselves, either way", async () => {
   await kv.close();
 });
 
-Deno.test("a write whose cluster takes lines by now is sent again as it was", async () => {
+Deno.test("a write's retries stay unbatched if the cluster enables batching during the call", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   const { mapRequests } = cluster;
@@ -154,7 +154,7 @@ Deno.test("a write whose cluster takes lines by now is sent again as it was", as
   assertEquals(new Set(cluster.seen.map(({ target }) => target)), new Set(["/key/a"]));
 });
 
-Deno.test("calls that wait for something give their places to others", async () => {
+Deno.test("slow batched calls give their in-flight permits to other calls", async () => {
   const { cluster, kv } = await start({ maxInFlight: 4 });
   const { node } = cluster.api;
   const read = node.read.bind(node);
@@ -176,7 +176,7 @@ Deno.test("calls that wait for something give their places to others", async () 
   clearInterval(tick);
 });
 
-Deno.test("a slow call holds up neither those beside it nor those behind it", async () => {
+Deno.test("a slow call blocks neither its own batch nor later batches", async () => {
   const { cluster, kv } = await start();
   const { node } = cluster.api;
   const read = node.read.bind(node);
@@ -202,7 +202,7 @@ Deno.test("a slow call holds up neither those beside it nor those behind it", as
   await kv.close();
 });
 
-Deno.test("a refusal of a whole line is the answer to each of its calls", async () => {
+Deno.test("a rejected batch fails its calls with the rejection", async () => {
   const { cluster, kv } = await start();
   cluster.fate = ({ target }) =>
     target === "/calls" ? problemAnswer(401, "unauthorized") : undefined;
@@ -211,7 +211,7 @@ Deno.test("a refusal of a whole line is the answer to each of its calls", async 
   await kv.close();
 });
 
-Deno.test("a cluster that does not take lines of calls everywhere is sent none", async () => {
+Deno.test("calls are not batched below the required feature level", async () => {
   const { cluster, lines, kv } = await start();
   cluster.level = Level.Calls - 1;
   const old = await cluster.connect();
@@ -224,7 +224,7 @@ Deno.test("a cluster that does not take lines of calls everywhere is sent none",
   await Promise.all([old.close(), kv.close()]);
 });
 
-Deno.test("a function that gives tokens is asked for each line", async () => {
+Deno.test("a token callback runs for each batch", async () => {
   let asked = 0;
   const { cluster, kv } = await start({ token: () => `t${++asked}` });
   await kv.get("a");
@@ -234,7 +234,7 @@ Deno.test("a function that gives tokens is asked for each line", async () => {
   await kv.close();
 });
 
-Deno.test("a call that was given up before it left keeps no program alive", {
+Deno.test("a call that is aborted before it is sent leaves no timer running", {
   sanitizeOps: true,
 }, async () => {
   const kv = await newCluster().connect();

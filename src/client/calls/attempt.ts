@@ -19,7 +19,7 @@ export class AttemptTimeout extends Error {
   override readonly name = "AttemptTimeout";
 
   constructor() {
-    super("it took too long");
+    super("the attempt timed out");
   }
 }
 

@@ -318,7 +318,7 @@ export class Caller {
       target.node = node;
       if (verdictOf(answer, false).kind !== "retry") return answer;
       refusal = answer;
-      throw new Error("refused");
+      throw new Error("rejected");
     };
     try {
       return await firstAnswer(nodes, hedgeAfterMs!, alarms, askOne, call.signal);
@@ -337,7 +337,7 @@ export class Caller {
     const isUnsent = wasNeverSent(cause);
     if (isWrite(request) && !isUnsent) call.outcome.recordEffect();
     if (signal?.aborted) throw givenUp(call);
-    const message = `${node.url} gave no answer: ${reasonOf(cause)}`;
+    const message = `${node.url} did not respond: ${reasonOf(cause)}`;
     call.lastError = new Error(message, { cause });
     if (request.kind === "once" && !isUnsent) throw failed(call, "connection", message);
     call.timeouts++;

@@ -103,7 +103,9 @@ export class Carrier {
         if (done) break;
         lines.push(value);
       }
-      if (left > 0) receiver.lost(new Error(`${url} ended its answer too early`));
+      if (left > 0) {
+        receiver.lost(new Error(`${url} closed the response before all calls had a result`));
+      }
     };
     run().catch((error) => receiver.lost(error));
     return {

@@ -16,7 +16,7 @@ export const GRACE_MS = 150;
 /** Returns `timeoutMs`, or throws `RangeError` if it is out of range. */
 export function checkedTimeoutMs(timeoutMs: number): number {
   if (timeoutMs >= 1 && timeoutMs <= TIMEOUT_MS_MAX) return timeoutMs;
-  throw new RangeError(`timeoutMs takes 1 to ${TIMEOUT_MS_MAX}: got ${timeoutMs}`);
+  throw new RangeError(`timeoutMs must be between 1 and ${TIMEOUT_MS_MAX}: got ${timeoutMs}`);
 }
 
 /**
@@ -44,14 +44,14 @@ export function failed(call: Call, code: string, message: string, cause?: unknow
 export function givenUp(call: Call): PontoonError {
   const { attempts, lastError, signal } = call;
   if (signal?.aborted) {
-    return failed(call, "aborted", "the caller's signal aborted the call", signal.reason);
+    return failed(call, "aborted", "The call was aborted by its signal", signal.reason);
   }
   const words = attempts === 0
-    ? "it waited its turn all the time and was never sent"
-    : `${attempts === 1 ? "1 attempt" : `${attempts} attempts`}, the last: ${
+    ? "the call was still queued and was never sent"
+    : `${attempts === 1 ? "1 attempt" : `${attempts} attempts`}, last error: ${
       lastError instanceof Error ? lastError.message : lastError
     }`;
-  return failed(call, "deadline", `No decided answer before the deadline: ${words}`);
+  return failed(call, "deadline", `Deadline exceeded: ${words}`);
 }
 
 export function closedError(): PontoonError {

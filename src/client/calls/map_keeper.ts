@@ -53,7 +53,7 @@ export class MapKeeper {
     if (this.#closed || epoch <= this.#parts.routing.epoch || this.#underWay !== undefined) return;
     if (performance.now() - this.#askedMs < REFRESH_INTERVAL_MS_MIN) return;
     this.refresh().catch((error) =>
-      this.#parts.hooks.log?.("debug", "no map", { error: String(error) })
+      this.#parts.hooks.log?.("debug", "failed to refresh cluster map", { error: String(error) })
     );
   }
 
@@ -84,7 +84,7 @@ export class MapKeeper {
     if (!isNew) return;
     const { epoch, members } = this.#parts.routing;
     this.#parts.hooks.onMap?.({ epoch, members });
-    this.#parts.hooks.log?.("info", "new map", { epoch, members: members.length });
+    this.#parts.hooks.log?.("info", "cluster map updated", { epoch, members: members.length });
   }
 
   /** Checks whether the member is reachable from this client. */
@@ -92,7 +92,7 @@ export class MapKeeper {
     if (this.#closed || this.#probes.has(node)) return;
     const probe = this.#ask(node, this.#stop.signal).then(() => {}, (error) => {
       const details = { url: node.url, error: String(error) };
-      this.#parts.hooks.log?.("info", "a member can't be reached from here", details);
+      this.#parts.hooks.log?.("info", "member is unreachable from this client", details);
     }).finally(() => this.#probes.delete(node));
     this.#probes.set(node, probe);
   }
@@ -110,10 +110,14 @@ export class MapKeeper {
       if (answer.status !== 200) throw errorOf(answer, false);
       const document = answer.document as ClusterDocument;
       if (!Array.isArray(document.members) || !Array.isArray(document.routing)) {
-        throw new TypeError(`${node.url}/cluster gave no map: is it a Pontoon node?`);
+        throw new TypeError(
+          `${node.url}/cluster did not return a cluster map: is it a Pontoon node?`,
+        );
       }
       if (document.routing.length === 0) {
-        throw new TypeError(`${node.url} has no map yet: it is starting, or in no cluster`);
+        throw new TypeError(
+          `${node.url} has no cluster map yet: it is starting or has not joined a cluster`,
+        );
       }
       this.#parts.pool.noteCluster(node, document.clusterId);
       const nowMs = performance.now();
@@ -129,7 +133,7 @@ export class MapKeeper {
       ) {
         throw error;
       }
-      throw new Error(`${node.url} gives no answer: ${reasonOf(error)}`, { cause: error });
+      throw new Error(`${node.url} did not respond: ${reasonOf(error)}`, { cause: error });
     }
   }
 }

@@ -105,11 +105,11 @@ export class NodePool {
 
   /** @param seeds Initial addresses, which are kept as a fallback. */
   constructor(seeds: readonly string[] = []) {
-    if (seeds.length === 0) throw new TypeError("Cannot connect: no address is given");
+    if (seeds.length === 0) throw new TypeError("Cannot connect: no address was given");
     const urls = [...new Set(seeds.map(baseUrl))];
     this.#scheme = new URL(urls[0]).protocol;
     if (!urls.every((url) => url.startsWith(this.#scheme))) {
-      throw new TypeError("Cannot connect by http and https to one cluster: give either");
+      throw new TypeError("Cannot connect: the addresses mix http and https");
     }
     this.#seeds = urls.map((url) => this.at(url));
   }

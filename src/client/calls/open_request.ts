@@ -94,7 +94,7 @@ export class OpenRequest {
     const isSilent = isLate && performance.now() - this.#aliveMs > SILENCE_MS_MAX;
     if (!this.#lines.has(number)) return;
     this.#forget(number);
-    if (isSilent) this.#end(new Error(`${this.#url} says nothing`));
+    if (isSilent) this.#end(new Error(`${this.#url} stopped responding`));
   }
 
   #forget(number: number): void {
@@ -118,7 +118,7 @@ export class OpenRequest {
    * Closes the stream and fails its pending batches, which may have been applied (invariant:
    * lost-stream-is-unknown).
    */
-  #end(error: Error = new Error(`${this.#url} ended the connection`)): void {
+  #end(error: Error = new Error(`${this.#url} closed the connection`)): void {
     if (this.#isOver) return;
     this.#isOver = true;
     this.#post.destroy();

@@ -149,7 +149,7 @@ export class StreamedPost {
         if (this.#isBody) this.#beginChunk(line);
         else this.#readHead(line);
       } else if (code !== CR) {
-        if (this.#line.length === LINE_LENGTH_MAX) throw new Error("an endless line");
+        if (this.#line.length === LINE_LENGTH_MAX) throw new Error("response line is too long");
         this.#line += String.fromCharCode(code);
       }
     }
@@ -159,7 +159,7 @@ export class StreamedPost {
     if (/^HTTP\/1\.1 200\b/.test(line)) this.#isOk = true;
     else if (/^transfer-encoding:\s*chunked\s*$/i.test(line)) this.#isChunked = true;
     else if (line === "") {
-      if (!this.#isOk || !this.#isChunked) throw new Error("no answer to a streamed request");
+      if (!this.#isOk || !this.#isChunked) throw new Error("response is not a chunked 200");
       this.#isBody = true;
     }
   }
@@ -167,7 +167,7 @@ export class StreamedPost {
   #beginChunk(line: string): void {
     // Skip the CRLF that ends the previous chunk.
     if (line === "") return;
-    if (!/^[\da-f]{1,8}\s*(?:;|$)/i.test(line)) throw new Error("no chunk");
+    if (!/^[\da-f]{1,8}\s*(?:;|$)/i.test(line)) throw new Error("invalid chunk size");
     this.#left = Number.parseInt(line, 16);
     if (this.#left === 0) this.#events.ended();
   }

@@ -12,7 +12,7 @@ export class NeverSent extends Error {
   override readonly name = "NeverSent";
 
   constructor(cause: unknown) {
-    super("given up before it was sent", { cause });
+    super("the request was never sent", { cause });
   }
 }
 

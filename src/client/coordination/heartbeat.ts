@@ -19,7 +19,7 @@ export function checkedTtlMs(options: { readonly ttlMs?: number }): number {
   refuseMisnamed(options);
   const { ttlMs = TTL_MS_DEFAULT } = options;
   if (ttlMs >= TTL_MS_MIN) return ttlMs;
-  throw new RangeError(`ttlMs takes ${TTL_MS_MIN} or more: got ${ttlMs}`);
+  throw new RangeError(`ttlMs must be at least ${TTL_MS_MIN}: got ${ttlMs}`);
 }
 
 /** Resource that is kept alive. */
@@ -61,7 +61,7 @@ export class Heartbeat {
 
   #renewed(sentMs: number): void {
     const leftMs = sentMs + this.#ttlMs - performance.now();
-    const late = () => this.lose("it could not be renewed in time");
+    const late = () => this.lose("it was not renewed in time");
     // Abort synchronously, so that a late holder never believes that it still holds the resource.
     if (leftMs <= 0) return late();
     this.#stopExpiring();
@@ -87,7 +87,7 @@ export class Heartbeat {
       });
       if (this.signal.aborted || this.#left !== undefined) return;
       if (isThere) this.#renewed(sentMs);
-      else this.lose("it had expired");
+      else this.lose("it expired");
     } catch {
       // The renewal may have failed. Retry soon, and leave the expiry timer running.
       if (!this.signal.aborted && this.#left === undefined) {
@@ -99,7 +99,7 @@ export class Heartbeat {
   lose(why: string): void {
     this.#stop();
     this.#lost.abort(
-      new PontoonError(`${this.#what} is lost: ${why}`, {
+      new PontoonError(`${this.#what} was lost: ${why}`, {
         code: "lease-lost",
         outcome: "none",
         retryable: true,
@@ -130,7 +130,7 @@ export class Heartbeat {
     } catch {
       // The TTL will remove the resource.
     }
-    this.#lost.abort(new DOMException(`${this.#what} was given up`, "AbortError"));
+    this.#lost.abort(new DOMException(`${this.#what} was released`, "AbortError"));
   }
 }
 

@@ -58,7 +58,10 @@ export class Lease extends Renewable {
  * Builds the error for a wait that timed out: a `TimeoutError` with the fields of a `PontoonError`.
  */
 function takenError(kind: string, name: string, outcome: CallOutcome): DOMException {
-  const error = new DOMException(`The ${kind} "${name}" is held by another one`, "TimeoutError");
+  const error = new DOMException(
+    `Cannot acquire the ${kind} "${name}": it is held by another client`,
+    "TimeoutError",
+  );
   return Object.defineProperties(error, {
     code: { value: "locked" },
     outcome: { get: () => outcome.value },

@@ -56,7 +56,7 @@ export async function rateLimit(
   const { limit, windowMs, window = "fixed", cost = 1 } = options;
   for (const [option, value] of Object.entries({ limit, cost, windowMs })) {
     if (!(Number.isSafeInteger(value) && value >= 1)) {
-      throw new RangeError(`${option} takes a whole number from 1: got ${value}`);
+      throw new RangeError(`${option} must be a positive integer: got ${value}`);
     }
   }
   const prefix = linePrefix("rate", name);

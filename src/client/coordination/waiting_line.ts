@@ -15,7 +15,7 @@ import type { TurnAnswer } from "./turn.ts";
 
 /** Polling interval for clusters without long polls, and the delay after a retryable error. */
 const LOOK_AGAIN_MS = 200;
-const GONE = "it had expired, or the connection on which it waited has ended";
+const GONE = "it expired, or its long poll was disconnected";
 
 function pause(): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, LOOK_AGAIN_MS));
@@ -58,7 +58,7 @@ async function keyWithTime(
   // revision.
   const result = await kv.atomic().check({ key, revision: 0 }).set(key, value, { ttlMs })
     .commit({ signal, timeoutMs });
-  if (!result.ok) throw new Error("Two places drew the same random name");
+  if (!result.ok) throw new Error("Cannot join the wait queue: the random key already exists");
   return result.revision;
 }
 
@@ -107,7 +107,7 @@ export async function takePlace(
   const { signal, timeoutMs } = options;
   const suffix = `/${randomId()}`;
   const sentMs = performance.now();
-  const beat = (kept: Kept) => new Heartbeat("The place in the line", kept, ttlMs, sentMs);
+  const beat = (kept: Kept) => new Heartbeat("The wait queue entry", kept, ttlMs, sentMs);
   try {
     const put: TxnOperation = {
       op: "putStamped",

@@ -69,9 +69,9 @@ export class MemoryCopy implements KvCopy {
   private constructor(parts: CopyParts, prefix: Key, options: CopyOptions, onEnd: () => void) {
     const { intervalMs = INTERVAL_MS_DEFAULT, maxBytes = SIZE_BYTES_MAX_DEFAULT } = options;
     if (!(intervalMs >= 10)) {
-      throw new RangeError(`intervalMs takes 10 and more: got ${intervalMs}`);
+      throw new RangeError(`intervalMs must be at least 10: got ${intervalMs}`);
     }
-    if (!(maxBytes > 0)) throw new RangeError(`maxBytes takes a number above 0: got ${maxBytes}`);
+    if (!(maxBytes > 0)) throw new RangeError(`maxBytes must be greater than 0: got ${maxBytes}`);
     this.#parts = parts;
     this.#prefix = latin1OfBound(prefix);
     this.#intervalMs = intervalMs;
@@ -225,7 +225,7 @@ export class MemoryCopy implements KvCopy {
   #checkSize({ sizeBytes }: Contents): void {
     if (sizeBytes <= this.#sizeBytesMax || this.#keepsReads) return;
     throw new PontoonError(
-      `The copy needs more than maxBytes, ${this.#sizeBytesMax}: choose a narrower prefix or raise it`,
+      `The cache exceeds maxBytes (${this.#sizeBytesMax}): use a narrower prefix or raise the limit`,
       { code: "copy-too-large", outcome: "none", retryable: false },
     );
   }
@@ -273,9 +273,13 @@ export class MemoryCopy implements KvCopy {
         if (signal.aborted) return;
         failures++;
         const isGone = error instanceof PontoonError && error.code === "history-gone";
-        hooks.log?.("info", isGone ? "copy is made anew" : "copy was not brought up to date", {
-          error: String(error),
-        });
+        hooks.log?.(
+          "info",
+          isGone ? "watch history expired; reloading cache" : "failed to refresh cache",
+          {
+            error: String(error),
+          },
+        );
         if (isGone) failures = await this.#renew(signal) ? 0 : failures;
         else if (error instanceof PontoonError && !error.retryable) return this.#end(error);
       }
@@ -300,7 +304,7 @@ export class MemoryCopy implements KvCopy {
     if (this.#isOver) return;
     this.#error = error;
     if (error !== undefined) {
-      this.#parts.hooks.log?.("warn", "copy has ended: reads go to the cluster", {
+      this.#parts.hooks.log?.("warn", "cache closed after an error; reads now go to the cluster", {
         error: String(error),
       });
     }

@@ -34,16 +34,16 @@ class Reader {
   }
 
   whole(): unknown {
-    if (this.#byte() !== VERSION_TAG) throw new V8ValueError("it does not begin as a value of V8");
+    if (this.#byte() !== VERSION_TAG) throw new V8ValueError("missing V8 version tag");
     this.#version = this.#varint();
     if (this.#version < VERSIONS[0] || this.#version > VERSIONS[1]) {
-      throw new V8ValueError(`format ${this.#version} of V8 is not known here`);
+      throw new V8ValueError(`unsupported V8 format version ${this.#version}`);
     }
     return this.#value();
   }
 
   #byte(): number {
-    if (this.#at >= this.#bytes.length) throw new V8ValueError("it ends too early");
+    if (this.#at >= this.#bytes.length) throw new V8ValueError("unexpected end of input");
     return this.#bytes[this.#at++];
   }
 
@@ -63,7 +63,7 @@ class Reader {
   }
 
   #take(length: number): Uint8Array<ArrayBuffer> {
-    if (length > this.#bytes.length - this.#at) throw new V8ValueError("it ends too early");
+    if (length > this.#bytes.length - this.#at) throw new V8ValueError("unexpected end of input");
     return this.#bytes.slice(this.#at, this.#at += length);
   }
 
@@ -86,7 +86,7 @@ class Reader {
   }
 
   #value(tag = this.#tag()): unknown {
-    if (++this.#depth > DEPTH_MAX) throw new V8ValueError("it is nested too deeply");
+    if (++this.#depth > DEPTH_MAX) throw new V8ValueError("value is nested too deeply");
     const value = this.#one(tag);
     this.#depth--;
     return value;
@@ -131,7 +131,9 @@ class Reader {
         return this.#members(this.#begin({}), "{", 1);
       case "A": {
         const length = this.#varint();
-        if (length > this.#bytes.length) throw new V8ValueError("an array is too long");
+        if (length > this.#bytes.length) {
+          throw new V8ValueError("array length exceeds the input size");
+        }
         const array: unknown[] = this.#begin([]);
         for (let i = 0; i < length; i++) array.push(this.#value());
         return this.#members(array, "$", 2);
@@ -147,7 +149,7 @@ class Reader {
         return this.#buffer();
       default:
         throw new V8ValueError(
-          `it holds a kind of value that is not known here: ${JSON.stringify(tag)}`,
+          `unsupported value tag ${JSON.stringify(tag)}`,
         );
     }
   }

@@ -39,7 +39,7 @@ const server = Deno.serve({ hostname: "127.0.0.1", port: Number(port) }, async (
   const { value } = await kv.get(`settings/${kind}`, { consistency: "stale" });
   const headers = { "age": String(Math.floor(copy.ageMs / 1000)) };
   return value === null
-    ? new Response("there is no such setting\n", { status: 404, headers })
+    ? new Response("no such setting\n", { status: 404, headers })
     : Response.json(value, { headers });
 });
 await server.finished;

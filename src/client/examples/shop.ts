@@ -64,7 +64,7 @@ if (import.meta.main) {
   for (let round = 0; round < 40; round++) {
     const who = CUSTOMERS[round % CUSTOMERS.length];
     const lacking = await order(kv, who, { apple: 1 + round % 3, plum: 1 });
-    if (lacking !== undefined) console.log(`${who} goes without: too little in ${lacking}`);
+    if (lacking !== undefined) console.log(`order of ${who} rejected: insufficient ${lacking}`);
     const { till, left } = await audit(kv);
     if (round % 10 === 9) console.log(`${till} in the till, ${left} fruits left`);
   }

@@ -58,12 +58,15 @@ export async function* pagesOf<T>(
     }, options);
     if (answer.status === 404) return;
     if (answer.status === 412) {
-      throw new PontoonError("The list has changed since the page before: read it anew", {
-        code: "condition-failed",
-        outcome: "none",
-        retryable: false,
-        status: answer.status,
-      });
+      throw new PontoonError(
+        "Cannot continue: the list changed since the previous page. Read it again",
+        {
+          code: "condition-failed",
+          outcome: "none",
+          retryable: false,
+          status: answer.status,
+        },
+      );
     }
     const document = answer.document as RecordDocument & { readonly next: string | null };
     next = document.next;

@@ -27,7 +27,7 @@ function skipSpace(text: string, at: number): number {
 function skipString(text: string, at: number): number {
   for (let end = at + 1;; end++) {
     end = text.indexOf('"', end);
-    if (end < 0) throw new TypeError("Cannot read JSON: a string has no end");
+    if (end < 0) throw new TypeError("Cannot read JSON: unterminated string");
     let backslashes = 0;
     while (text.charCodeAt(end - 1 - backslashes) === BACKSLASH) backslashes++;
     if (backslashes % 2 === 0) return end + 1;

@@ -20,7 +20,7 @@ export function latin1OfText(text: string): string {
   if (ASCII.test(text)) return text;
   if (!text.isWellFormed()) {
     throw new TypeError(
-      "Cannot use a string with half a surrogate pair: it has no UTF-8; use bytes",
+      "Cannot encode a string with a lone surrogate as UTF-8: use bytes",
     );
   }
   return latin1OfBytes(encoder.encode(text));

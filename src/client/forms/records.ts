@@ -113,7 +113,7 @@ export function touchResultOf({ status, document }: Answer): TouchResult | Confl
 export function ttlSeconds(ttlMs: number): number {
   const wholeMs = Math.round(ttlMs);
   if (wholeMs >= 1 && wholeMs <= 3_162_240_000_000) return wholeMs / 1000;
-  throw new RangeError(`ttlMs takes 1 ms to 100 years: got ${ttlMs}`);
+  throw new RangeError(`ttlMs must be between 1 ms and 100 years: got ${ttlMs}`);
 }
 
 /** Formats an optional TTL as a query parameter in seconds. */
@@ -124,5 +124,5 @@ export function ttlText(ttlMs: number | undefined): string | undefined {
 /** Returns `revision`, or throws `RangeError` unless it is an integer of at least `min`. */
 export function checkedRevision(revision: Revision, min: number): Revision {
   if (Number.isSafeInteger(revision) && revision >= min) return revision;
-  throw new RangeError(`A revision is a whole number from ${min}: got ${revision}`);
+  throw new RangeError(`A revision must be an integer of at least ${min}: got ${revision}`);
 }

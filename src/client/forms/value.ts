@@ -43,7 +43,7 @@ export interface EncodedValue {
 export function encodeValue(value: unknown, contentType?: string): EncodedValue {
   if (typeof value === "string") {
     if (!value.isWellFormed()) {
-      throw new TypeError("Cannot keep a string with half a surrogate pair: it has no UTF-8");
+      throw new TypeError("Cannot store a string with a lone surrogate: it has no UTF-8 encoding");
     }
     return { body: value, contentType: contentType ?? TEXT_TYPE };
   }
@@ -52,10 +52,10 @@ export function encodeValue(value: unknown, contentType?: string): EncodedValue 
   }
   const json = JSON.stringify(value);
   if (json === undefined) {
-    throw new TypeError(`Cannot keep a value that JSON can't carry: got ${typeof value}`);
+    throw new TypeError(`Cannot store a value that is not JSON-serializable: got ${typeof value}`);
   }
   if (contentType !== undefined && !isJsonType(contentType)) {
-    throw new TypeError(`Cannot keep an object as ${contentType}: give a string or bytes`);
+    throw new TypeError(`Cannot store an object as ${contentType}: pass a string or bytes`);
   }
   return { body: json, contentType: contentType ?? JSON_TYPE };
 }

@@ -130,7 +130,7 @@ export class ResumingWatch<T> implements KvWatch<T> {
           if (signal.aborted) return;
           if (error instanceof PontoonError && !error.retryable) throw error;
           if (!(error instanceof StreamEnd)) node.failed(performance.now());
-          hooks.log?.("info", "watch reconnects", { url: node.url, error: String(error) });
+          hooks.log?.("info", "reconnecting watch", { url: node.url, error: String(error) });
           tried.add(node);
           keeper.hint();
           const ceilingMs = Math.min(
@@ -166,7 +166,7 @@ export class ResumingWatch<T> implements KvWatch<T> {
       if (given.length > 0) yield given;
       if (end !== undefined) throw end;
     }
-    throw new StreamEnd(`${node.url} ended the stream`);
+    throw new StreamEnd(`${node.url} closed the stream`);
   }
 }
 
@@ -187,7 +187,7 @@ function queryOf([name, value]: [string, string]): string {
 function endOf({ event, data }: ServerEvent): Error {
   const document = JSON.parse(data) as Record<string, unknown>;
   const { code, reason, detail, status } = document;
-  if (event === "bye") return new StreamEnd(`the node says bye: ${reason}`);
+  if (event === "bye") return new StreamEnd(`the node closed the stream: ${reason}`);
   return new PontoonError(`${code}: ${detail}`, {
     code: String(code),
     outcome: "none",

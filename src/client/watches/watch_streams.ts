@@ -286,7 +286,7 @@ class Stream {
     const was = this.#inboxes.delete(name);
     if (was && this.#inboxes.size === 0) {
       this.#over();
-      this.#connection.abort(new StreamEnd("no watch is left"));
+      this.#connection.abort(new StreamEnd("all watches were closed"));
     }
     return was;
   }
@@ -302,7 +302,7 @@ class Stream {
   #expectSign(): Alarm {
     return this.#alarms.set(
       performance.now() + SILENCE_MS_MAX,
-      () => this.#connection.abort(new Error(`${this.#node.url} says nothing`)),
+      () => this.#connection.abort(new Error(`${this.#node.url} stopped responding`)),
     );
   }
 
@@ -319,7 +319,7 @@ class Stream {
         const alarm = this.#expectSign();
         const { done, value } = await reader.read().finally(() => this.#alarms.cancel(alarm));
         if (done) {
-          end = new StreamEnd(`${this.#node.url} ended the stream`);
+          end = new StreamEnd(`${this.#node.url} closed the stream`);
           break;
         }
         for (const event of parser.push(decoder.decode(value, { stream: true }))) this.#pass(event);

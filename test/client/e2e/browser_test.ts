@@ -28,7 +28,7 @@ window.run = async (urls) => {
 </script>`;
 
 Deno.test({
-  name: "a web page uses a cluster that knows its origin",
+  name: "a web page on an allowed origin can use the SDK",
   ...browserTest,
   fn: async () => {
     const [port] = freePorts(1);

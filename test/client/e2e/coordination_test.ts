@@ -13,7 +13,7 @@ const [http] = addresses;
 
 Deno.test.afterAll(() => cluster[Symbol.asyncDispose]());
 
-Deno.test("a lock has one holder at a time, in the order in which they came, with growing tokens", async () => {
+Deno.test("a lock is mutually exclusive and its fencing tokens increase", async () => {
   const clients = await Promise.all(Array.from({ length: 3 }, () => connect(addresses)));
   const tokens: number[] = [];
   let holders = 0;
@@ -34,7 +34,7 @@ Deno.test("a lock has one holder at a time, in the order in which they came, wit
   await Promise.all(clients.map((kv) => kv.close()));
 });
 
-Deno.test("a holder that is gone is followed when its time is over, and one that waits too long gives up", async () => {
+Deno.test("a lock passes on when a dead holder's TTL expires, and a waiter can time out", async () => {
   await using kv = await connect(http);
   const gone = await connect(http);
   const first = await gone.lock("job", { ttlMs: 2000 });
@@ -43,50 +43,50 @@ Deno.test("a holder that is gone is followed when its time is over, and one that
   await gone.close();
   await using second = await kv.lock("job");
   assert(second.token > first.token);
-  await until("the lost holder knows", 5000, () => first.signal.aborted);
+  await until("the old holder's signal aborts", 5000, () => first.signal.aborted);
   assertEquals(second.signal.aborted, false);
   // Deleting the key revokes the lock. The holder finds out at its next renewal.
   await using short = await kv.lock("other", { ttlMs: 2000 });
   await kv.delete(short.key);
-  await until("the holder knows", 5000, () => short.signal.aborted);
+  await until("the holder's signal aborts", 5000, () => short.signal.aborted);
 });
 
-Deno.test("a client whose connection ends while it waits leaves the line at once", async () => {
+Deno.test("a waiter that disconnects leaves the wait queue immediately", async () => {
   await using kv = await connect(http);
   await using _held = await kv.lock("left");
   const leaving = await connect(http);
   // The TTL alone would keep the waiter for an hour.
   const waiting = assertRejects(() => leaving.lock("left", { ttlMs: 3_600_000 }), Error, "closed");
   const inLine = async (count) => await kv.count({ prefix: "{lock/left}" }) === count;
-  await until("it stands in line", 5000, () => inLine(2));
+  await until("the waiter is queued", 5000, () => inLine(2));
   await leaving.close();
   await waiting;
-  await until("it has left", 5000, () => inLine(1));
+  await until("the waiter is removed", 5000, () => inLine(1));
 });
 
-Deno.test("an election has one leader, whom everybody can see, and another after it resigned", async () => {
+Deno.test("an election has one observable leader, and a successor after it resigns", async () => {
   await using kv = await connect(http);
   const stop = new AbortController();
   const seen: unknown[] = [];
   const observer = (async () => {
     for await (const leader of kv.leaders("cron", stop.signal)) seen.push(leader?.value);
   })();
-  await until("nobody leads", 5000, () => seen.length === 1);
+  await until("the observer sees no leader", 5000, () => seen.length === 1);
   const one = await kv.elect("cron", "one");
-  await until("one is seen", 5000, () => seen.length === 2);
+  await until("the observer sees the first leader", 5000, () => seen.length === 2);
   const next = kv.elect("cron", "two");
   assertEquals((await kv.leader("cron"))?.value, "one");
   await one.release();
   const two = await next;
   assertEquals((await kv.leader("cron"))?.token, two.token);
-  await until("two is seen", 5000, () => seen.at(-1) === "two");
+  await until("the observer sees the second leader", 5000, () => seen.at(-1) === "two");
   stop.abort();
   await observer.catch(() => {});
   assertEquals(seen, [undefined, "one", "two"]);
   await two.release();
 });
 
-Deno.test("counters are exact, and a rate limit lets through what it should", async () => {
+Deno.test("counters are exact, and rate limits allow exactly the limit", async () => {
   await using kv = await connect(addresses);
   const counter = kv.counter("visits");
   await Promise.all(Array.from({ length: 200 }, () => counter.add(3)));
@@ -95,13 +95,13 @@ Deno.test("counters are exact, and a rate limit lets through what it should", as
   const first = await Promise.all(Array.from({ length: 8 }, () => ask()));
   assertEquals(first.filter(({ allowed }) => allowed).length, 5);
   assertEquals((await ask()).allowed, false);
-  await until("the window is over", 10_000, async () => (await ask()).allowed);
+  await until("the window ends", 10_000, async () => (await ask()).allowed);
   const sliding = { limit: 5, windowMs: 60_000, window: "sliding" };
   const hits = await Promise.all(Array.from({ length: 8 }, () => kv.rateLimit("s", sliding)));
   assertEquals(hits.filter(({ allowed }) => allowed).length, 5);
 });
 
-Deno.test("kv incr, lock and elect", async () => {
+Deno.test("kv incr, lock and elect print results and return the documented exit codes", async () => {
   const env = { PONTOON_ENDPOINTS: http };
   const kv = (...args) => run(args, { env });
   assertEquals((await kv("incr", "n")).out, "1\n");
@@ -121,7 +121,7 @@ Deno.test("kv incr, lock and elect", async () => {
   assertEquals((await kv("elect", "cron")).out, "me\n");
 });
 
-Deno.test("kv lock runs another program's command line as it stands", async () => {
+Deno.test("kv lock passes the command's arguments through unchanged", async () => {
   const kv = (...args) => run(args, { env: { PONTOON_ENDPOINTS: http } });
   const test = (...args) => kv("lock", ...args);
   // `-v`, `-o` and `-e` are also options of `kv`.
@@ -132,7 +132,7 @@ Deno.test("kv lock runs another program's command line as it stands", async () =
   assertEquals((await test("job")).code, 2);
 });
 
-Deno.test("kv lock passes signals on, and holds the lock until all that was started has ended", async () => {
+Deno.test("kv lock forwards signals and holds the lock until all child processes exit", async () => {
   await using client = await connect(http);
   const dir = await Deno.makeTempDir();
   // The shell exits immediately, but its child takes longer.
@@ -151,12 +151,12 @@ Deno.test("kv lock passes signals on, and holds the lock until all that was star
   await Deno.remove(dir, { recursive: true });
 });
 
-Deno.test("a lock may live for a month, and be waited for that long", async () => {
+Deno.test("a lock supports a TTL and a timeout of one month", async () => {
   await using client = await connect(http);
   const monthMs = 30 * 86_400_000;
   const long = await client.lock("long", { ttlMs: monthMs });
   const next = client.lock("long", { timeoutMs: monthMs });
-  await until("it stands in line", 5000, async () => {
+  await until("the waiter is queued", 5000, async () => {
     return await client.count({ prefix: "{lock/long}" }) === 2;
   });
   assertEquals(long.signal.aborted, false);
@@ -164,7 +164,7 @@ Deno.test("a lock may live for a month, and be waited for that long", async () =
   await (await next).release();
 });
 
-Deno.test("a queue gives each message to one receiver, again if it is not finished, and then to the dead letters", async () => {
+Deno.test("a queue delivers to one receiver, redelivers unfinished messages and then dead-letters them", async () => {
   await using kv = await connect(addresses);
   const queue = kv.queue<number>("work");
   const stop = new AbortController();
@@ -176,7 +176,7 @@ Deno.test("a queue gives each message to one receiver, again if it is not finish
     }
   });
   await Promise.all(Array.from({ length: 30 }, (_, i) => queue.send(i)));
-  await until("all is done", 30_000, () => done.length === 30);
+  await until("all messages are completed", 30_000, () => done.length === 30);
   stop.abort();
   await Promise.allSettled(workers);
   assertEquals(done.toSorted((a, b) => a - b), Array.from({ length: 30 }, (_, i) => i));
@@ -186,7 +186,7 @@ Deno.test("a queue gives each message to one receiver, again if it is not finish
   const id = await strict.send("poison");
   const late = await strict.tryReceive();
   assertEquals(await strict.tryReceive(), undefined);
-  const again = await until("its time is over", 5000, () => strict.tryReceive());
+  const again = await until("the claim expires", 5000, () => strict.tryReceive());
   assertEquals(again.attempt, 2);
   assertEquals(await late!.done(), false);
   await again.giveBack();
@@ -194,7 +194,7 @@ Deno.test("a queue gives each message to one receiver, again if it is not finish
   assertEquals(await strict.deadLetters(), [{ id, value: "poison" }]);
 });
 
-Deno.test("receiving a message reads its value, and not those of the others", async () => {
+Deno.test("receiving a message does not read the values of other messages", async () => {
   let readBytes = 0;
   const counting: typeof fetch = async (...call) => {
     const response = await fetch(...call);
@@ -210,7 +210,7 @@ Deno.test("receiving a message reads its value, and not those of the others", as
   assert(readBytes < 150_000, `${readBytes} bytes were read`);
 });
 
-Deno.test("keys of a lease live together, locks are the same over HTTP, and a large range is cleared", async () => {
+Deno.test("leased keys end together, SDK and HTTP share locks, and clear() deletes a large range", async () => {
   await using kv = await connect(http);
   const lease = await kv.lease("{cart}", { ttlMs: 6000 });
   await kv.atomic().set("{cart}a", 1, { lease }).set("{cart}b", 2, { lease }).commit();
@@ -234,7 +234,7 @@ Deno.test("keys of a lease live together, locks are the same over HTTP, and a la
   assertEquals((await post("/lock", { name: "shared" })).token, held.token);
   const next = post("/lock", { name: "shared", wait: 20 });
   await until(
-    "it stands in line",
+    "the waiter is queued",
     5000,
     async () => await kv.count({ prefix: "{lock/shared}" }) === 2,
   );

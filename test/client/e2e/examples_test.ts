@@ -29,7 +29,7 @@ Deno.test.afterAll(async () => {
 });
 
 Deno.test({
-  name: "sessions.mjs: a session store with a rate limit, on Node",
+  name: "sessions.mjs stores sessions and enforces a rate limit on Node",
   ignore: lacks("node"),
   fn: async () => {
     Deno.copyFileSync(new URL("sessions.mjs", EXAMPLES), `${dir}/sessions.mjs`);
@@ -45,7 +45,7 @@ Deno.test({
       return { status: answer.status, text: await answer.text(), headers: answer.headers };
     };
     try {
-      await until("it answers", 20_000, () => ask("/").then(() => true, () => false));
+      await until("the server responds", 20_000, () => ask("/").then(() => true, () => false));
       const cookie = (await ask("/login?user=ada")).headers.get("set-cookie").split(";")[0];
       assertEquals((await ask("/", cookie)).text, "hello ada\n");
       assertEquals((await ask("/")).status, 401);
@@ -60,7 +60,7 @@ Deno.test({
   },
 });
 
-Deno.test("jobs.ts: every job is finished, by whichever worker", async () => {
+Deno.test("jobs.ts produces and finishes jobs with two workers", async () => {
   await using kv = await connect(url);
   const workers = Array.from({ length: 2 }, () =>
     new Deno.Command(Deno.execPath(), {
@@ -78,7 +78,7 @@ Deno.test("jobs.ts: every job is finished, by whichever worker", async () => {
   }
 });
 
-Deno.test("edge.ts: settings come from memory, and a vote counts once", async () => {
+Deno.test("edge.ts serves a cached setting and counts a vote once", async () => {
   await using kv = await connect(url);
   await kv.set("settings/theme", "dark");
   const [port] = freePorts(1);
@@ -90,7 +90,7 @@ Deno.test("edge.ts: settings come from memory, and a vote counts once", async ()
   const ask = (path: string, method = "GET") =>
     fetch(`http://127.0.0.1:${port}${path}`, { method }).then((answer) => answer.text());
   try {
-    await until("it serves", 20_000, () => ask("/theme").catch(() => undefined));
+    await until("the server responds", 20_000, () => ask("/theme").catch(() => undefined));
     assertEquals(await ask("/theme"), '"dark"');
     await ask("/vote/a", "POST");
     await until("the vote counts", 10_000, async () => await kv.counter("votes/a").value() === 1n);
@@ -101,7 +101,7 @@ Deno.test("edge.ts: settings come from memory, and a vote counts once", async ()
 });
 
 Deno.test({
-  name: "live.html: what one page sends, another one shows",
+  name: "live.html shows a message that another page sent",
   ...browserTest,
   fn: async () => {
     const controller = new AbortController();

@@ -60,7 +60,7 @@ Deno.writeTextFileSync(`${dir}/package.json`, '{"type":"module"}');
 
 Deno.test.afterAll(() => Deno.removeSync(dir, { recursive: true }));
 
-Deno.test("the package declares the values that it has, and no others", async () => {
+Deno.test("the package's type declarations match its runtime exports", async () => {
   const module = `${dir}/node_modules/pontoon-client/mod`;
   const declared = [
     ...Deno.readTextFileSync(`${module}.d.ts`)
@@ -70,7 +70,7 @@ Deno.test("the package declares the values that it has, and no others", async ()
 });
 
 Deno.test({
-  name: "a program in Node uses the package",
+  name: "a Node program can use the package",
   ignore: lacks("node"),
   fn: async () => {
     await using cluster = TestCluster.start({ nodes: 3, flags: ["--partitions", "4"] });
@@ -98,7 +98,7 @@ Deno.test({
   },
 });
 
-Deno.test("the package's types are those of the SDK", async () => {
+Deno.test("a TypeScript program type-checks against the package", async () => {
   Deno.writeTextFileSync(`${dir}/user.ts`, USER);
   Deno.writeTextFileSync(`${dir}/deno.json`, '{"nodeModulesDir":"manual"}');
   const { success, stderr } = await new Deno.Command(Deno.execPath(), {

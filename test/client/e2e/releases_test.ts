@@ -57,7 +57,11 @@ const EXPECTED = [
 async function passLock(holder: Kv, waiter: Kv): Promise<void> {
   const held = await holder.lock("job");
   const next = waiter.lock("job");
-  await until("it waits", 5000, async () => await holder.count({ prefix: "{lock/job}" }) === 2);
+  await until(
+    "the waiter is queued",
+    5000,
+    async () => await holder.count({ prefix: "{lock/job}" }) === 2,
+  );
   await held.release();
   const lease = await next;
   assert(lease.token > held.token);
@@ -66,9 +70,9 @@ async function passLock(holder: Kv, waiter: Kv): Promise<void> {
 
 for (const name of RELEASES) {
   const commit = commitNamed(name);
-  if (commit === undefined) console.log(`skipped: ${name} is not in this copy's history`);
+  if (commit === undefined) console.log(`skipped: commit ${name} is not in this clone's history`);
   Deno.test({
-    name: `the program of release ${name} runs with either side new`,
+    name: `release ${name} interoperates with the current SDK and the current cluster`,
     ignore: commit === undefined,
     async fn() {
       const dir = Deno.makeTempDirSync({ prefix: "pontoon-release-" });

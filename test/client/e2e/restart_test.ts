@@ -121,7 +121,7 @@ Deno.test("64 workers see no error through a rolling restart and the loss of a n
       await cluster.kill(await cluster.leader(1));
       const count = recorder.operations.length;
       await until(
-        "the workers go on without the lost node",
+        "the workers make progress without the killed node",
         20_000,
         () => recorder.operations.length > count + 20 * WORKERS,
       );
@@ -141,7 +141,7 @@ Deno.test("64 workers see no error through a rolling restart and the loss of a n
   assertEquals(verdict.verdict, "linearizable", JSON.stringify(verdict).slice(0, 2000));
 });
 
-Deno.test("a client goes on while its cluster grows, and loses the node it was connected to", async () => {
+Deno.test("a client keeps working while a node joins and its seed node is removed", async () => {
   await using cluster = TestCluster.start({ nodes: 3, flags: ["--partitions", "2"] });
   await cluster.ready();
   const [seed, stays] = cluster.nodes;
@@ -153,7 +153,7 @@ Deno.test("a client goes on while its cluster grows, and loses the node it was c
     while (!stopped) {
       const { value, revision } = await kv.get<number>(key);
       const result = await kv.set(key, (value ?? 0) + 1, { ifRevision: revision });
-      assert(result.ok, "somebody else has written the worker's own counter");
+      assert(result.ok, "the worker's private counter had a conflict");
       increments[i]++;
       await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
     }
@@ -182,12 +182,12 @@ Deno.test("a client goes on while its cluster grows, and loses the node it was c
       await cluster.kill(seed);
       const before = increments.reduce((sum, own) => sum + own);
       await until(
-        "the workers go on without the seed",
+        "the workers make progress without the seed",
         EXIT_TIMEOUT_MS,
         () => stopped || increments.reduce((sum, own) => sum + own) > before + 80,
       );
       await until(
-        "the client knows the members as they are",
+        "the client learns the new membership",
         EXIT_TIMEOUT_MS,
         () => stopped || kv.members.map(({ name }) => name).sort().join() === "n2,n3,n4",
       );

@@ -9,7 +9,7 @@ import { TestCluster } from "../../support/cluster.ts";
 const CUSTOMERS = ["ada", "bob", "eve", "joe"];
 const KILLS = 2;
 
-Deno.test("a shop sells what it has, and its books add up, while nodes are killed", async () => {
+Deno.test("the shop example stays consistent while nodes are killed", async () => {
   await using cluster = TestCluster.start({ nodes: 3, partitions: 4 });
   await cluster.ready();
   const urls = cluster.nodes.map(({ http }) => `http://${http}`);
@@ -57,6 +57,6 @@ Deno.test("a shop sells what it has, and its books add up, while nodes are kille
     total += value.total;
     orders++;
   }
-  assertEquals([orders, total], [sold, till], "each order that was answered is there, once");
-  assert(refusals.has("stock/plum"), `all plums are sold: ${JSON.stringify([...refusals])}`);
+  assertEquals([orders, total], [sold, till], "every acknowledged order is stored exactly once");
+  assert(refusals.has("stock/plum"), `the plums should sell out: ${JSON.stringify([...refusals])}`);
 });

@@ -9,7 +9,7 @@ import { TestCluster } from "../../support/cluster.ts";
 const KEYS = 12;
 const TIMEOUT_MS = 30_000;
 
-Deno.test("a watch goes on across the kill of the node that serves it", async () => {
+Deno.test("a watch resumes after its node is killed", async () => {
   const urls: string[] = [];
   await using cluster = TestCluster.start({ nodes: 3, flags: ["--partitions", "4"] });
   await cluster.ready();
@@ -45,7 +45,7 @@ Deno.test("a watch goes on across the kill of the node that serves it", async ()
   const more = async (count: number) => {
     const before = written.reduce((sum, own) => sum + own);
     await until(
-      "the writers go on",
+      "the writers make progress",
       TIMEOUT_MS,
       () => stopped || written.reduce((sum, own) => sum + own) > before + count,
     );
@@ -56,7 +56,7 @@ Deno.test("a watch goes on across the kill of the node that serves it", async ()
     const serving = cluster.nodes.find(({ http }) => http === port)!;
     const connections = urls.length;
     await cluster.kill(serving);
-    await until("the watch is elsewhere", TIMEOUT_MS, () => urls.length > connections);
+    await until("the watch reconnects", TIMEOUT_MS, () => urls.length > connections);
     await more(200);
     cluster.spawn(serving);
     await cluster.ready();
@@ -77,7 +77,7 @@ Deno.test("a watch goes on across the kill of the node that serves it", async ()
   }
 });
 
-Deno.test("a list and the watch behind it miss nothing; a watch resumes by its cursor", async () => {
+Deno.test("a list followed by a watch misses no change, and a watch resumes from its cursor", async () => {
   await using cluster = TestCluster.start({ nodes: 1, flags: ["--partitions", "4"] });
   await cluster.ready();
   await using kv = await connect(cluster.nodes[0].http);
@@ -122,7 +122,7 @@ Deno.test("a list and the watch behind it miss nothing; a watch resumes by its c
   assertEquals(many.map(({ value }) => value?.key), ["k/001", undefined, "k/002"]);
 });
 
-Deno.test("a stale read shows no less than the client has written, from any replica", async () => {
+Deno.test("a stale read reflects the client's own writes on any replica", async () => {
   await using cluster = TestCluster.start({ nodes: 3, flags: ["--partitions", "2"] });
   await cluster.ready();
   const asked = new Set<string>();

@@ -87,6 +87,11 @@ export interface Admin {
    * Returns `missing`, the number of replicas that no member can host yet, and `survives`, the
    * number of node failures that a partition tolerates.
    */
+  setReplicationFactor(
+    replicas: number,
+    options?: CallOptions & { readonly force?: boolean },
+  ): Promise<{ readonly missing: number; readonly survives: number }>;
+  /** Alias of {@linkcode Admin.setReplicationFactor}. */
   setCopies(
     copies: number,
     options?: CallOptions & { readonly force?: boolean },

@@ -46,3 +46,13 @@ export function selectorOf(selector: ListSelector | Key): ListSelector {
   }
   throw new TypeError(`Keys are selected by prefix, start and end: got ${names.join(", ")}`);
 }
+
+/** Returns the `snapshot` option or its alias `moment`. Throws `TypeError` if both are set. */
+export function selectSnapshot<T>(
+  { snapshot, moment }: { readonly snapshot?: T; readonly moment?: T },
+): T | undefined {
+  if (snapshot !== undefined && moment !== undefined) {
+    throw new TypeError("Cannot use both snapshot and its alias moment");
+  }
+  return snapshot ?? moment;
+}

@@ -45,11 +45,19 @@ export class HttpAdmin implements Admin {
     return this.#change("/cluster/level", { action: "raise" }, options);
   }
 
-  async setCopies(
+  setCopies(
+    copies: number,
+    options?: CallOptions & { readonly force?: boolean },
+  ): Promise<{ readonly missing: number; readonly survives: number }> {
+    return this.setReplicationFactor(copies, options);
+  }
+
+  async setReplicationFactor(
     copies: number,
     options: CallOptions & { readonly force?: boolean } = {},
   ): Promise<{ readonly missing: number; readonly survives: number }> {
     const { force, ...rest } = options;
+    // Always send `copies`, because older nodes reject the field `replicas`.
     const document = force === undefined ? { copies } : { copies, force };
     return JSON.parse((await this.#post("/cluster/replicas", document, rest)).text);
   }

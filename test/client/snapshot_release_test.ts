@@ -1,9 +1,9 @@
-// Checks that a list with `moment: true` releases its snapshot however its loop ends.
+// Checks that a list with `snapshot: true` releases its snapshot however its loop ends.
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { FakeCluster, problemAnswer } from "./fake_cluster.ts";
 
-const SNAPSHOT = { moment: true, pageSize: 1 };
+const SNAPSHOT = { snapshot: true, pageSize: 1 };
 
 async function createCluster() {
   const cluster = new FakeCluster();

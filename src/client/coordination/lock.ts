@@ -15,8 +15,8 @@ import { askTurn } from "./turn.ts";
 import {
   isFront,
   lineOf,
-  type LineOptions,
   type LinePlace,
+  type LockOptions,
   takePlace,
   toFront,
 } from "./waiting_line.ts";
@@ -88,7 +88,7 @@ export async function front(
   kind: "lock" | "election",
   name: string,
   value: unknown,
-  options: LineOptions,
+  options: LockOptions,
 ): Promise<Lease> {
   const { signal, timeoutMs = Infinity } = options;
   const patience = new AbortController();
@@ -119,7 +119,7 @@ export async function front(
 export async function tryLock(
   kv: Kv,
   name: string,
-  options: LineOptions,
+  options: LockOptions,
 ): Promise<Lease | undefined> {
   const place = await takePlace(kv, linePrefix("lock", name), null, options);
   const { signal, timeoutMs } = options;

@@ -21,13 +21,17 @@ function pause(): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, LOOK_AGAIN_MS));
 }
 
-export interface LineOptions extends CallOptions {
+/** Options for acquiring a lock or campaigning in an election. */
+export interface LockOptions extends CallOptions {
   /**
    * TTL: how long a crashed holder blocks others. The default is 10,000 ms. It is renewed
    * automatically.
    */
   readonly ttlMs?: number;
 }
+
+/** Alias of {@linkcode LockOptions}. */
+export type LineOptions = LockOptions;
 
 /** Returns the waiters in queue order, head first. */
 export async function lineOf<T>(
@@ -101,7 +105,7 @@ export async function takePlace(
   kv: Kv,
   prefix: string,
   value: unknown,
-  options: LineOptions,
+  options: LockOptions,
 ): Promise<LinePlace> {
   const ttlMs = checkedTtlMs(options);
   const { signal, timeoutMs } = options;

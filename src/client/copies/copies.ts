@@ -1,6 +1,7 @@
 // Registry of a client's caches. Routes stale reads to a cache that can serve them, or to the
 // cluster.
 
+import { selectSnapshot } from "../arguments.ts";
 import { base64UrlOfLatin1, latin1OfBase64Url } from "../forms/base64.ts";
 import { type Key, keyOfLatin1 } from "../forms/key.ts";
 import { textEntryOf } from "../forms/records.ts";
@@ -70,7 +71,7 @@ export class Copies {
     const isOwn = cursor?.startsWith(CURSOR_MARK) === true;
     const own = isOwn ? after(selector, cursor, options.reverse === true) : selector;
     const rest: ListOptions = isOwn ? fresh : options;
-    if (rest.consistency === "stale" && (rest.cursor ?? rest.moment) === undefined) {
+    if (rest.consistency === "stale" && (rest.cursor ?? selectSnapshot(rest)) === undefined) {
       for (const copy of this.all) {
         const page = copy.list<T>(own, rest);
         if (page !== undefined) return new MemoryList(page);

@@ -20,11 +20,11 @@ import { PagedList, partitionOfPrefix } from "../list.ts";
 import { type RecordDocument, textEntryOf } from "../forms/records.ts";
 import type { ServerEvent } from "../watches/sse.ts";
 import type {
-  CopyOptions,
+  CacheOptions,
   Entry,
   EntryMaybe,
   Hooks,
-  KvCopy,
+  KvCache,
   ListOptions,
   ListSelector,
   ReadOptions,
@@ -54,7 +54,7 @@ export interface MemoryPage<T> {
   readonly cursor: string | undefined;
 }
 
-export class MemoryCopy implements KvCopy {
+export class MemoryCopy implements KvCache {
   readonly #parts: CopyParts;
   readonly #prefix: string;
   readonly #intervalMs: number;
@@ -66,7 +66,7 @@ export class MemoryCopy implements KvCopy {
   #polling: Promise<void> = Promise.resolve();
   #error: PontoonError | undefined;
 
-  private constructor(parts: CopyParts, prefix: Key, options: CopyOptions, onEnd: () => void) {
+  private constructor(parts: CopyParts, prefix: Key, options: CacheOptions, onEnd: () => void) {
     const { intervalMs = INTERVAL_MS_DEFAULT, maxBytes = SIZE_BYTES_MAX_DEFAULT } = options;
     if (!(intervalMs >= 10)) {
       throw new RangeError(`intervalMs must be at least 10: got ${intervalMs}`);
@@ -86,7 +86,7 @@ export class MemoryCopy implements KvCopy {
   static async make(
     parts: CopyParts,
     prefix: Key,
-    options: CopyOptions,
+    options: CacheOptions,
     onEnd: () => void,
   ): Promise<MemoryCopy> {
     const copy = new MemoryCopy(parts, prefix, options, onEnd);

@@ -9,7 +9,7 @@ import { connect, PontoonError } from "../mod.ts";
 
 const [port = "8080", ...nodes] = Deno.args;
 await using kv = await connect(nodes.length > 0 ? nodes : "http://127.0.0.1:7001");
-await using copy = await kv.copy({ prefix: "settings/" });
+await using cache = await kv.cache({ prefix: "settings/" });
 
 /** Votes that are not stored in the cluster yet. A production server would keep them on disk. */
 const outbox = new Map<string, string>();
@@ -37,7 +37,7 @@ const server = Deno.serve({ hostname: "127.0.0.1", port: Number(port) }, async (
     return new Response("taken\n", { status: 202 });
   }
   const { value } = await kv.get(`settings/${kind}`, { consistency: "stale" });
-  const headers = { "age": String(Math.floor(copy.ageMs / 1000)) };
+  const headers = { "age": String(Math.floor(cache.ageMs / 1000)) };
   return value === null
     ? new Response("no such setting\n", { status: 404, headers })
     : Response.json(value, { headers });

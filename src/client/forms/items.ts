@@ -1,6 +1,7 @@
 // Paginated reads of, and additions to, Redis collections of any size. Each page is itself a
 // collection of the same type.
 
+import { selectSnapshot } from "../arguments.ts";
 import type { Caller } from "../calls/caller.ts";
 import { PontoonError } from "../error.ts";
 import { type Key, keyTarget, latin1OfKey, withQuery } from "./key.ts";
@@ -15,6 +16,8 @@ export interface ItemsOptions extends CallOptions, JsonOptions {
   /** Cursor at which to resume: the `next` field of an earlier page. */
   readonly after?: string;
   /** Snapshot to read from: the `snapshot` of a list. */
+  readonly snapshot?: string;
+  /** Alias of `snapshot`. Passing both throws `TypeError`. */
   readonly moment?: string;
 }
 
@@ -43,7 +46,8 @@ export async function* pagesOf<T>(
   options: ItemsOptions,
 ): AsyncGenerator<ItemsPage<T>, void, void> {
   const latin1 = latin1OfKey(key);
-  const { pageSize = 10_000, after, moment } = options;
+  const { pageSize = 10_000, after } = options;
+  const moment = selectSnapshot(options);
   for (let next: string | null = after ?? ""; next !== null;) {
     const answer = await caller.call({
       method: "GET",

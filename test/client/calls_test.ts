@@ -396,7 +396,7 @@ Deno.test("every request carries the current bearer token and uses the seed's sc
   await assertRejects(
     () => cluster.connect({}, ["https://n1:1", "http://n2:1"]),
     TypeError,
-    "either",
+    "mix http and https",
   );
 });
 

@@ -3,7 +3,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { connect, PontoonError } from "../../src/client/mod.ts";
-import { FakeCluster, problemAnswer } from "./fake_cluster.ts";
+import { FakeCluster, Gate, problemAnswer } from "./fake_cluster.ts";
 
 const REJECTIONS = [
   [401, "unauthorized"],
@@ -173,4 +173,65 @@ Deno.test("a write that never finds a listener has outcome none", async () => {
   await assertRejects(() => kv.set("a", "x"), PontoonError);
   await node[Symbol.asyncDispose]();
   assertEquals((await assertRejects(() => kv.set("a", "x"), PontoonError)).outcome, "none");
+});
+
+Deno.test("a write that is aborted in flight is unknown, whatever the abort reason", async () => {
+  const reasons = [
+    // A lease's signal aborts with this error.
+    new PontoonError("lost", { code: "lease-lost", outcome: "none", retryable: true }),
+    Object.assign(new Error("another service is down"), { syscall: "connect" }),
+  ];
+  for (const level of [Level.First, Level.Calls]) {
+    for (const reason of reasons) {
+      const cluster = new FakeCluster();
+      cluster.level = level;
+      await using kv = await cluster.connect({ timeoutMs: 60_000 });
+      const controller = new AbortController();
+      const gate = new Gate();
+      cluster.fate = () => {
+        queueMicrotask(() => controller.abort(reason));
+        return gate.pass();
+      };
+      const { signal } = controller;
+      const error = await assertRejects(() => kv.set("a", "x", { signal }), PontoonError);
+      assertEquals(error.outcome, "unknown", reason.message);
+      gate.open();
+    }
+  }
+});
+
+Deno.test("a batched write is unknown if the resend that status 0 requests is rejected", async () => {
+  const cluster = new FakeCluster();
+  cluster.level = Level.Calls;
+  await using kv = await cluster.connect({ timeoutMs: 60_000 });
+  cluster.fate = ({ target }) =>
+    target === "/calls"
+      ? new Response('{"line":0,"answers":[[0,0,0,null]]}\n')
+      : problemAnswer(401, "unauthorized");
+  assertEquals((await assertRejects(() => kv.set("a", "x"), PontoonError)).outcome, "unknown");
+});
+
+Deno.test("a gateway's JSON error does not prove that a write had no effect", async () => {
+  const cluster = new FakeCluster();
+  await using kv = await cluster.connect({ timeoutMs: 60_000 });
+  for (const status of [429, 500, 502, 503, 504]) {
+    let attempts = 0;
+    cluster.fate = () =>
+      attempts++ === 0
+        ? Response.json({ code: "upstream_error" }, { status })
+        : problemAnswer(401, "unauthorized");
+    const error = await assertRejects(() => kv.set("a", "x"), PontoonError);
+    assertEquals(error.outcome, "unknown", `${status}`);
+  }
+});
+
+Deno.test("a write is retried if a proxy replaces its response with a page", async () => {
+  const cluster = new FakeCluster();
+  await using kv = await cluster.connect({ timeoutMs: 60_000 });
+  for (const [name, write] of Object.entries(WRITES)) {
+    let attempts = 0;
+    cluster.fate = () =>
+      attempts++ === 0 ? new Response("<html>") : problemAnswer(401, "unauthorized");
+    assertEquals((await assertRejects(() => write(kv), PontoonError)).outcome, "unknown", name);
+  }
 });

@@ -28,6 +28,7 @@ export class HttpAnswer implements Answer {
   readonly status: number;
   readonly text: string;
   readonly #headers: Headers;
+  #document: unknown;
 
   private constructor({ status, headers }: Response, text: string) {
     this.status = status;
@@ -41,7 +42,7 @@ export class HttpAnswer implements Answer {
   }
 
   get document(): unknown {
-    return JSON.parse(this.text);
+    return this.#document ??= JSON.parse(this.text);
   }
 
   get applied(): number {

@@ -172,11 +172,16 @@ export class Caller {
       for (;;) {
         if (isTooLate(call) || call.signal?.aborted) throw givenUp(call);
         const target = this.#choose(call);
+        let answer: Answer | undefined;
         try {
-          const answer = await this.#ask(call, target);
+          answer = await this.#ask(call, target);
           if (this.#isDecided(call, target.node, answer)) return read(answer);
         } catch (cause) {
-          if (cause instanceof PontoonError) throw cause;
+          if (cause instanceof PontoonError) {
+            // Without a response, this is an abort reason, whose outcome describes another call.
+            if (answer === undefined && isWrite(call.request)) call.outcome.recordEffect();
+            throw cause;
+          }
           // A response that cannot be parsed, such as a proxy's error page, counts as lost.
           this.#noAnswer(call, target, cause);
         }
@@ -334,7 +339,9 @@ export class Caller {
    */
   #noAnswer(call: Call, { node, hedged }: Target, cause: unknown): void {
     const { request, signal } = call;
-    const isUnsent = wasNeverSent(cause);
+    // An abort reason can be any error, including another request's connection failure.
+    const isAbortReason = signal?.aborted === true && cause === signal.reason;
+    const isUnsent = !isAbortReason && wasNeverSent(cause);
     if (isWrite(request) && !isUnsent) call.outcome.recordEffect();
     if (signal?.aborted) throw givenUp(call);
     const message = `${node.url} did not respond: ${reasonOf(cause)}`;
@@ -356,6 +363,8 @@ export class Caller {
       call.waitMs = this.#learn(call, node, verdict);
       return false;
     }
+    // Parse a write's response here, where a failure still leads to a retry and has an outcome.
+    if (isWrite(request)) void answer.document;
     if (request.partition !== undefined) this.noteApplied(request.partition, answer.applied);
     return true;
   }

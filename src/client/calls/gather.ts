@@ -8,7 +8,7 @@
 
 import type { Alarm, Alarms } from "./alarms.ts";
 import { AttemptTimeout } from "./attempt.ts";
-import type { Attempt } from "./call.ts";
+import { type Attempt, isWrite } from "./call.ts";
 import type { Carried, LineReceiver } from "./call_lines.ts";
 import type { Carrier } from "./carrier.ts";
 import { elementSlices, memberSlices } from "../forms/json_slices.ts";
@@ -185,8 +185,10 @@ class Line implements LineReceiver {
       bestStatus = Math.min(bestStatus, status);
       const one = calls[place];
       if (one === undefined || one.isOver) continue;
-      // Status 0 means that the response is too large for a batch, so the call is resent
-      // separately.
+      // Status 0 means that the call was executed but its response does not fit in a batch, so the
+      // call is resent separately.
+      const { call } = one.attempt;
+      if (status === 0 && isWrite(call.request)) call.outcome.recordEffect();
       one.answer(
         status === 0 ? this.#parts.alone(one.attempt) : new LineAnswer(text, i, parts),
       );
@@ -382,12 +384,12 @@ export class Gatherer {
   #laneOf({ call: { request, ticket }, node: { url }, forward }: Attempt): Lane {
     let lanes = this.#lanes.get(url);
     if (lanes === undefined) this.#lanes.set(url, lanes = []);
-    const isWrite = ticket !== undefined;
+    const hasSession = ticket !== undefined;
     const isWait = request.waitMs !== undefined;
-    return lanes[(isWait ? 4 : isWrite ? 2 : 0) + (forward ? 1 : 0)] ??= new Lane(
+    return lanes[(isWait ? 4 : hasSession ? 2 : 0) + (forward ? 1 : 0)] ??= new Lane(
       this.#parts,
       url,
-      `${isWrite ? `"session":"${this.#sessionId}",` : ""}${
+      `${hasSession ? `"session":"${this.#sessionId}",` : ""}${
         forward ? "" : '"forward":"never",'
       }"calls":[`,
       isWait,

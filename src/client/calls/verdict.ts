@@ -77,8 +77,10 @@ export function errorOf(answer: Answer, write: boolean): PontoonError {
   const { status } = answer;
   const code = typeof problem.code === "string" ? problem.code : "unexpected-answer";
   const detail = typeof problem.detail === "string" ? problem.detail : answer.text.slice(0, 200);
+  // A gateway's JSON error may also have a `code`, but Pontoon's errors always have an `outcome`.
+  const isForeign = code === "unexpected-answer" || problem.outcome === undefined;
   // A response that is not from Pontoon, or a discarded result, proves nothing about the write.
-  const silent = code === "unexpected-answer" || code === "idempotency-stale";
+  const silent = isForeign || code === "idempotency-stale";
   // A session sequence is never reused, so the request that the node remembers may be this write.
   const isRemembered = code === "idempotency-key-reused";
   const unknown = write && (silent || isRemembered || problem.outcome === "unknown");

@@ -235,3 +235,33 @@ Deno.test("a write is retried if a proxy replaces its response with a page", asy
     assertEquals((await assertRejects(() => write(kv), PontoonError)).outcome, "unknown", name);
   }
 });
+
+Deno.test("a rejection proves nothing with a custom fetch that wraps Deno's", async () => {
+  await using node = startFlakyNode(false);
+  await using kv = await connect(node.url, { timeoutMs: 600, fetch: (...args) => fetch(...args) });
+  assertEquals((await assertRejects(() => kv.set("a", "x"), PontoonError)).outcome, "unknown");
+});
+
+for (const [transport, isBrowser] of [["a browser", true], ["a declared fetch", false]]) {
+  Deno.test(`a rejected write is unknown if ${transport} may have resent it`, async () => {
+    for (const level of [Level.First, Level.Calls]) {
+      const cluster = new FakeCluster();
+      cluster.level = level;
+      if (isBrowser) globalThis.document = {};
+      await using kv = await cluster.connect(isBrowser ? {} : { fetchMayResend: true })
+        .finally(() => delete globalThis.document);
+      const outcome = async (call) => (await assertRejects(call, PontoonError)).outcome;
+      await kv.set("a", "x");
+      // The first copy would have been rejected in the same way.
+      assertEquals(await outcome(() => kv.increment("a")), "none");
+      cluster.fate = () => problemAnswer(413, "value-too-large");
+      assertEquals(await outcome(() => kv.set("a", "x")), "none");
+
+      cluster.fate = () => problemAnswer(401, "unauthorized");
+      assertEquals(await outcome(() => kv.set("a", "x")), "unknown");
+      assertEquals(await outcome(() => kv.get("a")), "none");
+      cluster.fate = () => problemAnswer(409, "conflict");
+      assertEquals(await outcome(() => kv.admin.drain("n1")), "unknown");
+    }
+  });
+}

@@ -22,8 +22,8 @@ import { firstAnswer } from "./race.ts";
 import { type Routing, UNKNOWN_PARTITION } from "./routing.ts";
 import { Sender, type SenderParts } from "./sender.ts";
 import type { CallOptions } from "../types.ts";
-import { reasonOf, wasNeverSent } from "./unsent.ts";
-import { type Answer, type Verdict, verdictOf } from "./verdict.ts";
+import { NeverSent, reasonOf, wasNeverSent } from "./unsent.ts";
+import { type Answer, rejectsEveryCopy, type Verdict, verdictOf } from "./verdict.ts";
 
 export interface CallerParts extends SenderParts {
   readonly keeper: MapKeeper;
@@ -31,6 +31,8 @@ export interface CallerParts extends SenderParts {
   readonly routing: Routing;
   readonly timeoutMs: number;
   readonly hedgeAfterMs: number | undefined;
+  /** Returns whether a response or an error may be that of a silent resend by `fetch`. */
+  readonly mayResend: () => boolean;
 }
 
 const BACKOFF_MS_MIN = 10;
@@ -341,7 +343,9 @@ export class Caller {
     const { request, signal } = call;
     // An abort reason can be any error, including another request's connection failure.
     const isAbortReason = signal?.aborted === true && cause === signal.reason;
-    const isUnsent = !isAbortReason && wasNeverSent(cause);
+    // If `fetch` may resend, a connection failure can be that of the second copy.
+    const isUnsent = !isAbortReason &&
+      (this.#parts.mayResend() ? cause instanceof NeverSent : wasNeverSent(cause));
     if (isWrite(request) && !isUnsent) call.outcome.recordEffect();
     if (signal?.aborted) throw givenUp(call);
     const message = `${node.url} did not respond: ${reasonOf(cause)}`;
@@ -378,6 +382,9 @@ export class Caller {
     const { partition } = call.request;
     const { error } = verdict;
     call.lastError = error;
+    if (isWrite(call.request) && this.#parts.mayResend() && !rejectsEveryCopy(error)) {
+      call.outcome.recordEffect();
+    }
     if (error.outcome === "unknown") {
       call.outcome.recordEffect();
       if (call.request.kind === "once") throw error;

@@ -1,5 +1,7 @@
-// Decides which failures prove that a request was never sent, so that a write had no effect. Any
-// failure that does not prove it counts as sent.
+// Decides what a failure proves about a write: that it was never sent, or that `fetch` cannot have
+// silently sent it twice. Without such proof, the write counts as possibly applied.
+
+import type { ConnectOptions } from "../types.ts";
 
 const UNREACHED_CALLS: ReadonlySet<unknown> = new Set(["connect", "getaddrinfo"]);
 /** Error messages of Node and Deno for a port that `fetch` blocks. */
@@ -34,7 +36,7 @@ export function wasNeverSent(error: unknown): boolean {
  * of the resend: a refused connection or a rejection would hide that the first copy was applied.
  * Deno streams a Blob body and cannot resend it, so a failed connection then proves that nothing was sent.
  */
-export function withoutResends(fetcher: typeof fetch): typeof fetch {
+function withoutResends(fetcher: typeof fetch): typeof fetch {
   if (!("Deno" in globalThis)) return fetcher;
   return (input, init) => {
     if ((init?.method ?? "GET") === "GET") return fetcher(input, init);
@@ -52,4 +54,31 @@ export function withoutResends(fetcher: typeof fetch): typeof fetch {
 export function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   return error.cause instanceof Error ? reasonOf(error.cause) : error.message || error.name;
+}
+
+/** A client's `fetch`, and what is known about its retries. */
+export interface Transport {
+  readonly fetch: typeof fetch;
+  /** Returns whether a response or an error may be that of a silent resend. */
+  mayResend(): boolean;
+}
+
+/**
+ * Chooses a client's `fetch` and determines whether it may resend, unless `fetchMayResend` is set.
+ *
+ * Browsers resend a request when a kept-alive connection breaks, and this cannot be disabled. So does
+ * Deno's `fetch` behind a custom one, whose bodies `withoutResends` must not change. That case is
+ * recognized by `Response.url`, which only the runtime's `fetch` sets. The response with the cluster
+ * map precedes every write.
+ */
+export function createTransport({ fetch: custom, fetchMayResend }: ConnectOptions): Transport {
+  let isResending = "document" in globalThis || "importScripts" in globalThis;
+  const mayResend = () => fetchMayResend ?? isResending;
+  if (custom === undefined) return { fetch: withoutResends(fetch), mayResend };
+  const observed: typeof fetch = async (input, init) => {
+    const response = await custom(input, init);
+    if (response.url && "Deno" in globalThis) isResending = true;
+    return response;
+  };
+  return { fetch: observed, mayResend };
 }

@@ -119,3 +119,13 @@ export function verdictOf(answer: Answer, write: boolean): Verdict {
   if (status >= 500) return { kind: "retry", where: "faulty", waitMs: 0, error };
   return { kind: "refused", error };
 }
+
+/** Statuses of a request that is invalid in itself, regardless of the cluster's state. */
+const INVALID_REQUEST_STATUSES: ReadonlySet<number> = new Set([400, 405, 413, 414, 415]);
+/** Rejections that the idempotency table caches, so that every copy of the write gets the same one. */
+const CACHED_CODES: ReadonlySet<string> = new Set(["not-a-number", "out-of-range"]);
+
+/** Returns whether a rejection also rules out that an earlier copy of the request was applied. */
+export function rejectsEveryCopy({ status, code }: PontoonError): boolean {
+  return INVALID_REQUEST_STATUSES.has(status) || CACHED_CODES.has(code);
+}

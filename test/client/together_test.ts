@@ -39,7 +39,9 @@ Deno.test("concurrent calls share a request, with reads and writes in separate b
 });
 
 Deno.test("getMany() sends one request per node, and batch() keeps the order of operations on a key", async () => {
-  const { lines, kv } = await start({ maxInFlight: 1 });
+  const { cluster, lines, kv } = await start({ maxInFlight: 1 });
+  // The node starts a large batch over several turns, so its simulated clock must run.
+  const tick = setInterval(() => cluster.api.scheduler.runFor(5), 1);
   await kv.batch(Array.from({ length: 400 }, (_, i) => ({ op: "put", key: `k${i}`, value: i })));
   lines.length = 0;
   const entries = await kv.getMany(Array.from({ length: 400 }, (_, i) => `k${i}`));
@@ -54,6 +56,7 @@ Deno.test("getMany() sends one request per node, and batch() keeps the order of 
   const values = results.map((result) => result.op === "get" && result.entry.value);
   assertEquals(values, [false, 1, false, null]);
   await kv.close();
+  clearInterval(tick);
 });
 
 Deno.test("a batch whose response was lost is resent, and each write is applied once", async () => {

@@ -22,7 +22,7 @@ export interface ItemsPart {
 export interface PartsOptions {
   readonly signal: AbortSignal;
   /** Snapshot ID from a scan. If omitted, the current state is read. */
-  readonly moment?: string | undefined;
+  readonly snapshot?: string | undefined;
 }
 
 /** Maximum attempts to read a list that keeps changing between pages. */

@@ -175,7 +175,7 @@ async function replicas(
     const words = `${copies ?? "?"} replicas per partition, ${active} active members`;
     return context.tell({ copies, members: active }, words);
   }
-  const answer = await admin.setCopies(Number(copies), { force });
+  const answer = await admin.setReplicationFactor(Number(copies), { force });
   const { missing, survives } = answer;
   context.tell(
     answer,

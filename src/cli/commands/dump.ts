@@ -217,20 +217,26 @@ class ExportRun implements Disposable {
       json: "text",
       pageSize: PAGE_SIZE,
       cursor,
-      moment: wanted,
+      snapshot: wanted,
       signal,
     });
     try {
       for await (const { entries, cursor } of list.pages()) {
-        const { moment } = list;
-        for await (const lines of this.#linesOfPage(entries, { signal, moment })) {
+        const { snapshot } = list;
+        for await (const lines of this.#linesOfPage(entries, { signal, snapshot })) {
           output.write(lines);
         }
         if (output.isClosed) return;
         const count = this.state.count + entries.length;
         target?.syncDataSync();
         const sizeBytes = target?.seekSync(0, Deno.SeekMode.Current) ?? 0;
-        this.state = { ...this.state, cursor: cursor ?? undefined, count, sizeBytes, moment };
+        this.state = {
+          ...this.state,
+          cursor: cursor ?? undefined,
+          count,
+          sizeBytes,
+          moment: snapshot,
+        };
         if (target !== undefined && cursor !== null) writeState(stateFile, this.state);
         progress.update(count);
       }

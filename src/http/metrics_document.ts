@@ -1,5 +1,7 @@
-// GET /metrics in Prometheus' text format, by prom-client. Names and units follow its conventions: base
-// units, `_total` for what only grows. scripts/grafana holds a dashboard and alert rules of these names.
+// Renders `GET /metrics` in the Prometheus text format, using prom-client.
+//
+// Metric names follow the Prometheus conventions: base units, and `_total` for counters. The
+// Grafana dashboard and alert rules in `scripts/grafana` depend on these names.
 
 import { type MetricValue, Registry } from "prom-client";
 import { DURATION_BOUNDS_SECONDS, type DurationHistogram } from "../base/histogram.ts";
@@ -15,7 +17,7 @@ function sample(name: string, value: number, labels: Labels = {}): Sample {
   return { metricName: name, value, labels } as Sample;
 }
 
-/** The samples of one histogram: cumulative buckets, sum and count. */
+/** Returns the samples of one histogram: cumulative buckets, sum and count. */
 function histogramSamples(name: string, histogram: DurationHistogram, labels: Labels): Sample[] {
   let below = 0;
   const buckets = DURATION_BOUNDS_SECONDS.map((bound, i) => {
@@ -30,10 +32,13 @@ function histogramSamples(name: string, histogram: DurationHistogram, labels: La
   ];
 }
 
-/** With more partitions, a scrape has each one's figures only if it asks for them: 1,024 take 800 kB. */
+/**
+ * Maximum number of local replicas for which per-partition metrics are included by default. Above
+ * this, a scrape must request them, because 1,024 partitions produce 800 kB.
+ */
 const DETAILED_MAX = 64;
 
-/** The families of one scrape, which `registry` writes in the order in which they come. */
+/** Collects the metric families of one scrape. The registry renders them in insertion order. */
 class Families {
   readonly #registry: Registry;
 
@@ -41,7 +46,7 @@ class Families {
     this.#registry = registry;
   }
 
-  /** `samples` is given the family's whole name. */
+  /** Adds the family `pontoon_<suffix>`. `samples` receives that full name. */
   add(type: Kind, suffix: string, help: string, samples: (name: string) => Sample[]): void {
     const name = `pontoon_${suffix}`;
     const family = { name, help, type, values: samples(name), aggregator: "sum" };
@@ -49,7 +54,7 @@ class Families {
     this.#registry.registerMetric({ name, help, get: () => Promise.resolve(family) } as never);
   }
 
-  /** A family of one value; none if that is not known. */
+  /** Adds an unlabelled gauge, unless `value` is undefined. */
   gauge(suffix: string, help: string, value: number | boolean | undefined): void {
     if (value !== undefined) this.add("gauge", suffix, help, (name) => [sample(name, +value)]);
   }
@@ -62,7 +67,10 @@ class Families {
     this.add("histogram", suffix, help, (name) => histogramSamples(name, histogram, {}));
   }
 
-  /** A value of each thing, under a label; none for those of which it is not known. */
+  /**
+   * Returns a function that adds a family with one labelled sample per element of `things`.
+   * Elements without a value are skipped.
+   */
   each<Thing>(things: readonly Thing[], labelsOf: (thing: Thing) => Labels) {
     return (
       suffix: string,
@@ -78,7 +86,10 @@ class Families {
   }
 }
 
-/** `isDetailed`: with the figures of each partition; undefined: if there are few. */
+/**
+ * Adds all metrics. `isDetailed` selects the per-partition metrics; if it is undefined, they are
+ * included when the node has at most `DETAILED_MAX` replicas.
+ */
 function addAll(families: Families, service: NodeService, isDetailed: boolean | undefined): void {
   const { meters } = service;
   const view = service.cluster();
@@ -195,7 +206,10 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
   addReplicas(families, figures.partitions);
 }
 
-/** What stands for all partitions, however many there are: the alert rules go by it. */
+/**
+ * Adds metrics aggregated over partitions. The alert rules use these, because they are present at
+ * any partition count.
+ */
 function addSums(
   gauge: Families["gauge"],
   view: ReturnType<NodeService["cluster"]>,
@@ -323,7 +337,7 @@ function addReplicas(families: Families, partitions: readonly PartitionFigures[]
   each("partition_reads", "Reads that wait for their quorum or for the state.", (one) => one.reads);
 }
 
-/** Content type and text of the node's metrics now; every sample names the cluster. */
+/** Renders the node's current metrics. Every sample has a `cluster` label. */
 export async function metricsDocument(
   service: NodeService,
   isDetailed?: boolean,

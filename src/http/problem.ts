@@ -1,12 +1,14 @@
-// Every error of the API as application/problem+json (RFC 9457) with `code`, `retryable` and `outcome`.
-// Owns the table of codes: their status, title and whether trying again can help.
+// Error responses of the HTTP API, as RFC 9457 problem details (`application/problem+json`)
+// extended with `code`, `retryable` and `outcome`.
+//
+// `PROBLEMS` defines the status, title and retryability of every error code.
 
 import type { Failure, ProblemCode } from "../node/service.ts";
 import type { Log } from "../platform/ports.ts";
 
 export const PROBLEM_TYPE = "application/problem+json";
 
-/** Codes of requests that the HTTP layer refuses itself. */
+/** Error codes produced by the HTTP layer rather than by the node. */
 export type RequestProblemCode =
   | "invalid-key"
   | "key-too-long"
@@ -48,7 +50,7 @@ interface ProblemKind {
   readonly status: number;
   readonly title: string;
   readonly retryable: boolean;
-  /** Seconds for Retry-After. */
+  /** Value of the `Retry-After` header, in seconds. */
   readonly retryAfter?: number;
 }
 
@@ -115,16 +117,16 @@ export const PROBLEMS: Readonly<Record<AnyProblemCode, ProblemKind>> = {
   "internal": { status: 500, title: "Internal error", retryable: false },
 };
 
-/** Members of a problem document beyond the standard ones. */
+/** Optional additions to a problem response. */
 export interface ProblemExtras {
   readonly outcome?: "none" | "unknown";
   readonly headers?: Readonly<Record<string, string>>;
   readonly members?: Readonly<Record<string, unknown>>;
-  /** In place of what the table says of the code. */
+  /** Override for the code's default `Retry-After` value. */
   readonly retryAfterSeconds?: number;
 }
 
-/** A problem as a document, for an answer or for a part of one. */
+/** Builds a problem details object, for use as a response body or as a part of one. */
 export function problemDocument(
   code: AnyProblemCode,
   detail: string,
@@ -143,7 +145,7 @@ export function problemDocument(
   };
 }
 
-/** A problem response. */
+/** Builds a problem response with the code's HTTP status. */
 export function problem(
   code: AnyProblemCode,
   detail: string,
@@ -153,17 +155,17 @@ export function problem(
   const retryAfter = extras.retryAfterSeconds ?? PROBLEMS[code].retryAfter;
   const headers: Record<string, string> = { "content-type": PROBLEM_TYPE, ...extras.headers };
   if (retryAfter !== undefined) headers["retry-after"] = String(retryAfter);
-  // The rest of the body is not read, so the connection can't be used again.
+  // The rest of the request body is never read, so the connection cannot be reused.
   if (code === "body-timeout") headers.connection = "close";
   return new Response(JSON.stringify(problemDocument(code, detail, extras)), { status, headers });
 }
 
-/** A node's failure as a document within an answer. */
+/** Converts a node failure to a problem details object for embedding in a response. */
 export function failureProblem(failure: Failure): Record<string, unknown> {
   return problemDocument(failure.code, failure.detail, failureExtras(failure));
 }
 
-/** What a problem document says of a node's failure beside its code. */
+/** Returns the outcome, leader URL and map epoch of a failure as problem fields. */
 export function failureExtras({ outcome, leaderHttp, epoch }: Failure): ProblemExtras {
   const members: Record<string, unknown> = {};
   if (leaderHttp !== undefined) members.leader = urlOf(leaderHttp);
@@ -171,14 +173,14 @@ export function failureExtras({ outcome, leaderHttp, epoch }: Failure): ProblemE
   return { outcome, members };
 }
 
-/** An address without a scheme is one of nodes without TLS. */
+/** Converts an advertised address to a URL. Nodes without TLS advertise no scheme. */
 function urlOf(address: string): string {
   return address.includes("://") ? address : `http://${address}`;
 }
 
 /**
- * A node's failure as a response. `target` is the path and query of the request, where a client that asked
- * for a redirect goes on at the leader.
+ * Converts a node failure to a response. If `redirect` is set, a `not-leader` failure with a known
+ * leader becomes a 307 redirect to `target` (the request's path and query) on that leader.
  */
 export function failureResponse(failure: Failure, target: string, redirect: boolean): Response {
   const { code, detail, leaderHttp } = failure;
@@ -191,7 +193,9 @@ export function failureResponse(failure: Failure, target: string, redirect: bool
   return problem(code, detail, failureExtras(failure));
 }
 
-/** Thrown by parsers of requests; {@linkcode errorResponse} turns it into its response. */
+/**
+ * An invalid request. Parsers throw it, and {@linkcode errorResponse} converts it to a response.
+ */
 export class RequestError extends Error {
   override name = "RequestError";
   readonly code: RequestProblemCode;
@@ -212,8 +216,8 @@ export class RequestError extends Error {
 }
 
 /**
- * The response to anything thrown while a request was handled: a refusal, or a fault of ours, which is
- * logged and leaves the outcome of a write unknown.
+ * Converts an error thrown by a handler to a response. Anything other than a `RequestError` is a
+ * bug: it is logged and returns 500, with outcome `unknown` unless the method is GET or HEAD.
  */
 export function errorResponse(error: unknown, method: string, log: Log): Response {
   if (error instanceof RequestError) {
@@ -227,7 +231,7 @@ export function errorResponse(error: unknown, method: string, log: Log): Respons
   });
 }
 
-/** The same answer without its body, as HEAD wants it: the length is what GET would have. */
+/** Converts a GET response to a HEAD response: drops the body and reports its length. */
 export async function withoutBody(response: Response): Promise<Response> {
   const { status, headers, body } = response;
   if (body !== null) headers.set("content-length", String((await response.bytes()).length));

@@ -97,7 +97,7 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
   families.add(
     "histogram",
     "request_duration_seconds",
-    "From a request's arrival to its answer.",
+    "Time from receiving a request to responding, by operation.",
     (name) =>
       OPERATIONS.flatMap((operation) =>
         histogramSamples(name, meters.requests[operation], { operation })
@@ -106,7 +106,7 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
   families.add(
     "counter",
     "answers_total",
-    "Answers by operation and HTTP status.",
+    "Responses by operation and HTTP status.",
     (name) =>
       [...meters.answers].flatMap(([operation, answers]) =>
         Array.from(
@@ -118,87 +118,104 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
   families.add(
     "counter",
     "refused_total",
-    "Requests turned away before any route saw them: no or a wrong token, not enough rights, too many, another Host.",
+    "Requests rejected before routing: missing or invalid token, insufficient permissions, rate limit exceeded, or unknown Host.",
     (name) =>
       DOOR_REFUSALS.map((reason) => sample(name, meters.turnedAway.get(reason) ?? 0, { reason })),
   );
-  families.timed("log_sync_duration_seconds", "One batch's way to the disk.", meters.sync);
+  families.timed(
+    "log_sync_duration_seconds",
+    "Time to write and sync one batch of the write-ahead log.",
+    meters.sync,
+  );
   families.timed(
     "apply_duration_seconds",
-    "Applying what one step of a group committed.",
+    "Time to apply one batch of committed entries of a Raft group.",
     meters.apply,
   );
   families.timed(
     "read_index_duration_seconds",
-    "A round of ReadIndex: from asking the group to its quorum's word.",
+    "Time from starting a ReadIndex round to its confirmation by a quorum.",
     meters.readIndex,
   );
   families.timed(
     "election_duration_seconds",
-    "From losing sight of a partition's leader to knowing one again.",
+    "Time from losing a partition's leader to learning of a new leader.",
     meters.election,
   );
-  families.timed("snapshot_duration_seconds", "Writing one snapshot.", meters.snapshot);
+  families.timed("snapshot_duration_seconds", "Time to write one snapshot.", meters.snapshot);
   families.timed(
     "event_loop_delay_seconds",
-    "How much later than wanted a timer ran, 20 times a second.",
+    "Event loop delay, sampled 20 times per second.",
     meters.eventLoopDelay,
   );
   families.counter(
     "elections_won_total",
-    "Times that a replica here became leader.",
+    "Elections won by replicas on this node.",
     meters.electionsWon,
   );
   families.counter(
     "transactions_finished_total",
-    "Transactions over several partitions that were ended here for another node.",
+    "Cross-partition transactions that this node resolved on behalf of their coordinator.",
     meters.transactionsFinished,
   );
   const gauge = families.gauge.bind(families);
-  gauge("requests_in_flight", "Requests that wait for their outcome.", figures.requestsInFlight);
-  gauge("watchers", "Event streams that are open.", meters.watchers);
-  gauge("log_bytes", "Length of the write-ahead log.", figures.logBytes);
-  gauge("disk_free_bytes", "Free space of the data directory.", figures.diskFreeBytes);
-  gauge("disk_low", "1 while writes are refused for lack of space.", figures.diskLow);
+  gauge("requests_in_flight", "Requests in flight.", figures.requestsInFlight);
+  gauge("watchers", "Open watch streams.", meters.watchers);
+  gauge("log_bytes", "Size of the write-ahead log.", figures.logBytes);
+  gauge(
+    "disk_free_bytes",
+    "Free disk space available to the data directory.",
+    figures.diskFreeBytes,
+  );
+  gauge("disk_low", "1 while writes are rejected because disk space is low.", figures.diskLow);
   gauge("memory_bytes", "Resident memory of the process.", figures.memoryBytes);
   gauge(
     "memory_max_bytes",
-    "Memory from which on writes that store values are refused.",
+    "Memory limit at which writes that store values are rejected.",
     figures.memory.maxBytes,
   );
   gauge(
     "memory_fill_ratio",
-    "Part of that memory, or of what one partition can hold, that is in use.",
+    "Fraction in use of the memory limit or of one partition's capacity, whichever is higher.",
     figures.memory.fill,
   );
   gauge(
     "memory_full",
-    "1 while writes that store values are refused for lack of memory.",
+    "1 while writes that store values are rejected because memory is full.",
     figures.memory.isFull,
   );
-  gauge("heap_bytes", "Memory of live and not yet collected objects.", figures.heapBytes);
-  families.counter("cpu_seconds_total", "Processor time of the process.", figures.cpuSeconds);
+  gauge(
+    "heap_bytes",
+    "JavaScript heap in use, including garbage that has not been collected yet.",
+    figures.heapBytes,
+  );
+  families.counter("cpu_seconds_total", "CPU time used by the process.", figures.cpuSeconds);
   gauge(
     "certificate_end_seconds",
-    "When the certificate that clients see ends, as Unix time.",
+    "Expiry of the TLS certificate presented to clients, as Unix time.",
     figures.certificateEndsMs && figures.certificateEndsMs / 1000,
   );
   gauge(
     "damaged_replicas",
-    "Replicas here that lost acknowledged data and wait to be replaced.",
+    "Local replicas that lost acknowledged data and are waiting to be replaced.",
     figures.damagedReplicas,
   );
-  families.add("gauge", "info", "1; a label names the program's version.", (name) => [
-    sample(name, 1, { version: figures.version }),
-  ]);
-  gauge("map_epoch", "Epoch of the map that this node has applied.", view.epoch);
-  gauge("members", "Members of the cluster by the map.", view.members.length);
+  families.add(
+    "gauge",
+    "info",
+    "Always 1. The version label is the node's Pontoon version.",
+    (name) => [
+      sample(name, 1, { version: figures.version }),
+    ],
+  );
+  gauge("map_epoch", "Epoch of the cluster map that this node has applied.", view.epoch);
+  gauge("members", "Members in the cluster map.", view.members.length);
   gauge(
     "members_unreachable",
-    "Members that this node has no link with.",
+    "Members to which this node has no peer link.",
     view.members.filter(({ reachable }) => !reachable).length,
   );
-  gauge("moves", "Changes of voters under way, as this node knows.", view.moves.length);
+  gauge("moves", "Replica moves in progress, according to this node.", view.moves.length);
   addLinks(families, figures.links);
   addSums(gauge, view, figures.partitions);
   if (!(isDetailed ?? view.partitions.length <= DETAILED_MAX)) return;
@@ -221,51 +238,60 @@ function addSums(
     replicas.reduce((sum, one) => sum + value(one), 0);
   gauge(
     "partitions",
-    "Partitions of the cluster, the map's own included.",
+    "Partitions in the cluster, including the meta partition.",
     view.routing.length + 1,
   );
   gauge(
     "partitions_led",
-    "Partitions that are led here.",
+    "Partitions that this node leads.",
     view.partitions.filter(({ leaderNodeId }) => leaderNodeId === view.nodeId).length,
   );
-  gauge("replicas", "Replicas here.", view.partitions.length);
+  gauge("replicas", "Replicas on this node.", view.partitions.length);
   gauge(
     "replicas_unhealthy",
-    "Replicas here that are not whole, or have no leader.",
+    "Local replicas that are unhealthy or have no leader.",
     view.partitions.filter(({ health }) => health !== "ok").length,
   );
   gauge(
     "most_lag_entries",
-    "Entries that the slowest replica of those led here lacks.",
+    "Largest follower lag, in log entries, among the partitions that this node leads.",
     view.partitions.flatMap(({ replicas }) => replicas)
       .reduce((most, { lag }) => Math.max(most, lag ?? 0), 0),
   );
   gauge(
     "most_locked_seconds",
-    "How long the oldest lock of a transaction has been held in a partition led here.",
+    "Age of the oldest transaction lock among the partitions that this node leads.",
     most((one) => one.lockedMs) / 1000,
   );
   gauge(
     "most_remembered_outcomes",
-    "Outcomes kept for retries in the partition here that has most.",
+    "Cached results in the largest idempotency table on this node.",
     most((one) => one.rememberedOutcomes),
   );
   gauge(
     "watch_history_bytes",
-    "Events that watchers may still resume from.",
+    "Size of the watch history retained for resuming watches.",
     sum((one) => one.historyBytes),
   );
-  gauge("proposals", "Writes whose outcome is open.", sum((one) => one.proposals));
-  gauge("reads", "Reads that wait for their quorum or for the state.", sum((one) => one.reads));
+  gauge("proposals", "Proposed writes that have no result yet.", sum((one) => one.proposals));
+  gauge(
+    "reads",
+    "Reads waiting for ReadIndex confirmation or for entries to be applied.",
+    sum((one) => one.reads),
+  );
 }
 
 function addLinks(families: Families, links: NodeFigures["links"]): void {
   const each = families.each(links, ({ to }) => ({ peer: to }));
-  each("link_up", "1 while the link to the peer stands.", ({ up }) => up);
-  each("link_queued_bytes", "Bytes that wait to be sent.", (link) => link.queuedBytes);
+  each("link_up", "1 while the link to the peer is connected.", ({ up }) => up);
+  each("link_queued_bytes", "Bytes queued for sending to the peer.", (link) => link.queuedBytes);
   each("link_sent_bytes_total", "Bytes sent to the peer.", (link) => link.writtenBytes, "counter");
-  each("link_received_bytes_total", "Bytes from the peer.", (link) => link.readBytes, "counter");
+  each(
+    "link_received_bytes_total",
+    "Bytes received from the peer.",
+    (link) => link.readBytes,
+    "counter",
+  );
   each(
     "link_dropped_messages_total",
     "Raft messages dropped because the queue was full.",
@@ -274,12 +300,12 @@ function addLinks(families: Families, links: NodeFigures["links"]): void {
   );
   each(
     "link_round_trip_seconds",
-    "Round trip to the peer.",
+    "Round-trip time to the peer.",
     ({ roundTripMs }) => roundTripMs && roundTripMs / 1000,
   );
   each(
     "clock_offset_seconds",
-    "The peer's wall clock minus ours.",
+    "The peer's wall clock minus this node's wall clock.",
     ({ wallOffsetMs }) => wallOffsetMs && wallOffsetMs / 1000,
   );
 }
@@ -291,50 +317,74 @@ function addPartitions(families: Families, view: ReturnType<NodeService["cluster
     "1 if this node leads the partition.",
     ({ leaderNodeId }) => leaderNodeId === view.nodeId,
   );
-  each("partition_term", "The group's term.", ({ term }) => term);
-  each("partition_commit_index", "Committed up to here.", ({ commitIndex }) => commitIndex);
-  each("partition_applied_index", "Applied up to here.", ({ appliedIndex }) => appliedIndex);
-  each("partition_lag_entries", "Entries that the slowest replica lacks; on leaders.", (one) => {
-    const lags = one.replicas.flatMap(({ lag }) => lag === undefined ? [] : [lag]);
-    return lags.length === 0 ? undefined : Math.max(...lags);
-  });
+  each("partition_term", "Current Raft term.", ({ term }) => term);
+  each("partition_commit_index", "Raft commit index.", ({ commitIndex }) => commitIndex);
+  each(
+    "partition_applied_index",
+    "Index of the last applied entry.",
+    ({ appliedIndex }) => appliedIndex,
+  );
+  each(
+    "partition_lag_entries",
+    "Largest follower lag in log entries. Reported by the leader only.",
+    (one) => {
+      const lags = one.replicas.flatMap(({ lag }) => lag === undefined ? [] : [lag]);
+      return lags.length === 0 ? undefined : Math.max(...lags);
+    },
+  );
   each(
     "partition_healthy",
-    "1 if the replica here is whole and has a leader.",
+    "1 if the local replica is healthy and has a leader.",
     ({ health }) => health === "ok",
   );
-  each("partition_asleep", "1 while the group sleeps.", ({ asleep }) => asleep);
-  each("partition_keys", "Keys held, expired ones not yet reaped included.", ({ keys }) => keys);
-  each("partition_log_bytes", "Log since the last snapshot.", ({ logBytes }) => logBytes);
+  each("partition_asleep", "1 while the Raft group is quiesced.", ({ asleep }) => asleep);
+  each(
+    "partition_keys",
+    "Stored keys, including expired keys that have not been removed yet.",
+    ({ keys }) => keys,
+  );
+  each(
+    "partition_log_bytes",
+    "Size of the log written since the last snapshot.",
+    ({ logBytes }) => logBytes,
+  );
   each("partition_snapshot_bytes", "Size of the last snapshot.", (one) => one.snapshotBytes);
 }
 
 function addReplicas(families: Families, partitions: readonly PartitionFigures[]): void {
   const each = families.each(partitions, ({ partition }) => ({ partition: `${partition}` }));
-  each("partition_sessions", "Clients' sessions that are remembered.", (one) => one.sessions);
+  each("partition_sessions", "Client sessions in the idempotency table.", (one) => one.sessions);
   each(
     "partition_remembered_outcomes",
-    "Outcomes of writes kept for retries.",
+    "Cached write results in the idempotency table.",
     (one) => one.rememberedOutcomes,
   );
-  each("partition_remembered_bytes", "What these outcomes take.", (one) => one.rememberedBytes);
+  each(
+    "partition_remembered_bytes",
+    "Size of the cached write results in the idempotency table.",
+    (one) => one.rememberedBytes,
+  );
   each(
     "partition_watch_history_bytes",
-    "Events that watchers may still resume from.",
+    "Size of the watch history retained for resuming watches.",
     (one) => one.historyBytes,
   );
   each(
     "partition_locked_keys",
-    "Keys locked by transactions over several partitions.",
+    "Keys locked by cross-partition transactions.",
     (one) => one.lockedKeys,
   );
   each(
     "partition_locked_seconds",
-    "How long the oldest of these locks has been held, on the partition's leader.",
+    "Age of the oldest transaction lock. Measured on the leader only.",
     (one) => one.lockedMs / 1000,
   );
-  each("partition_proposals", "Writes whose outcome is open.", (one) => one.proposals);
-  each("partition_reads", "Reads that wait for their quorum or for the state.", (one) => one.reads);
+  each("partition_proposals", "Proposed writes that have no result yet.", (one) => one.proposals);
+  each(
+    "partition_reads",
+    "Reads waiting for ReadIndex confirmation or for entries to be applied.",
+    (one) => one.reads,
+  );
 }
 
 /** Renders the node's current metrics. Every sample has a `cluster` label. */

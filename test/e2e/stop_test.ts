@@ -77,11 +77,14 @@ Deno.test("invalid options cause a one-line error and exit code 64 before the da
     [["--http", "127.0.0.1:99999"], /--http takes host:port: got 127\.0\.0\.1:99999/],
     [["--http", "127.0.0.1:0"], /--http takes host:port/],
     [["--advertise-peer", "http://a:1"], /--advertise-peer takes host:port/],
-    [["--name", ".x"], /--name takes 1\.\.64 of .*: got \.x/],
-    [["--zone", "a/b"], /--zone takes 1\.\.64 of .*: got a\/b/],
+    [["--name", ".x"], /--name takes 1 to 64 characters of .*: got \.x/],
+    [["--zone", "a/b"], /--zone takes 1 to 64 characters of .*: got a\/b/],
     [["--join", "somewhere"], /--join takes host:port: got somewhere/],
     [["--dial-override", "n2=somewhere"], /--dial-override takes name=host:port/],
-    [["--initial", "x=127.0.0.1:1,x=127.0.0.1:2"], /--initial names something twice/],
+    [
+      ["--initial", "x=127.0.0.1:1,x=127.0.0.1:2"],
+      /--initial contains a duplicate name or address/,
+    ],
     [["--secret-file", empty], /--secret-file .* is empty/],
   ];
   const dataDir = `${cluster.dir}/data`;

@@ -141,7 +141,7 @@ Deno.test({
     // mismatch.
     Deno.copyFileSync(`${renewed}.key`, `${node}.key`);
     await until("the mismatched key is rejected", 10_000, () => {
-      return Deno.readTextFileSync(logFile).includes("the certificates can't be used");
+      return Deno.readTextFileSync(logFile).includes("failed to reload certificates");
     });
     assertEquals(await status(second), 200);
     assertEquals([await serial(http), await serial(peer, renewed)], [serialBefore, serialBefore]);
@@ -235,7 +235,7 @@ Deno.test({
       await using cluster = TestCluster.start({ nodes: 1, flags });
       const { logFile } = cluster.nodes[0];
       await until("the warning is logged", 60_000, () => {
-        return Deno.readTextFileSync(logFile).includes("the certificate is for servers only");
+        return Deno.readTextFileSync(logFile).includes("certificate is for servers only");
       });
     } finally {
       Deno.removeSync(certificates.dir, { recursive: true });

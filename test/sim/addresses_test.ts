@@ -140,7 +140,7 @@ for (const isHome of [false, true]) {
         original.start();
         await cluster.until("it ends again", LIMIT_MS, () => cluster.failures.length > 0);
       });
-      assertMatch(cluster.failures.pop()!, /another process answers as this node at/);
+      assertMatch(cluster.failures.pop()!, /another process at \S+ is running as this node/);
       assertEquals(isReady(), true);
     });
   });
@@ -154,7 +154,7 @@ Deno.test("a copy of a data directory does not run beside the original, and does
       copy.copyDisk(original);
       await cluster.until("the copy ends", 5000, () => cluster.failures.length > 0);
     });
-    assertMatch(cluster.failures.pop()!, /another process answers as this node at n2:1/);
+    assertMatch(cluster.failures.pop()!, /another process at \S+ is running as this node n2:1/);
     assertEquals(copy.life, undefined);
     assertEquals(original.life?.running?.node.api.ready().ready, true);
     original.crash();

@@ -262,7 +262,7 @@ Deno.test("a removed node that starts on its old data ends, and says what to do"
     });
     assertMatch(
       cluster.failures.pop()!,
-      /n3: This node was removed from its cluster: .*start it with an empty data directory/,
+      /n3: This node was removed from its cluster: .*start the node with an empty data directory/,
     );
     removed.wipe();
     removed.start();

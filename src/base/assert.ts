@@ -1,7 +1,8 @@
-// Assertions for invariants. A broken invariant is a bug: the process ends and a restart replays the
-// log. Never use these for conditions that an operator, a client or a peer can bring about.
+// Assertions for internal invariants. A broken invariant is a bug: the process exits, and the
+// restart replays the log. Never assert a condition that an operator, a client or a peer can
+// violate.
 
-/** Thrown when an invariant does not hold. The process must not go on after one. */
+/** Error thrown when an invariant does not hold. The process must not continue after it. */
 export class InvariantError extends Error {
   override name = "InvariantError";
 }
@@ -11,7 +12,9 @@ export function assert(condition: unknown, message: string): asserts condition {
   if (!condition) throw new InvariantError(message);
 }
 
-/** Marks code that the type system shows can't be reached. */
+/**
+ * Asserts at compile time that a switch is exhaustive, and throws if the call is reached anyway.
+ */
 export function unreachable(value: never): never {
   throw new InvariantError(`unreachable: ${String(value)}`);
 }

@@ -1,6 +1,9 @@
-// JSON whose texts stand for bytes, and which is held as bytes itself, one a character. Texts are UTF-8 as a rule, and then
-// their bytes are simply those of the document. In a text that is not, each byte above 0x7f is written as \udc80 to
-// \udcff, which no other text has.
+// Binary-safe JSON: JSON whose strings may contain arbitrary bytes. The serialized JSON is itself a
+// latin1 string, with one character per byte.
+//
+// A string that is valid UTF-8 is written as usual. In any other string, each byte above 0x7f is
+// escaped as a lone surrogate from \udc80 to \udcff, which valid UTF-8 cannot produce. Python's
+// `surrogateescape` uses the same mapping.
 
 import {
   bytesFromLatin1,
@@ -14,20 +17,24 @@ import {
 export type Quote = (text: string) => string;
 
 const HIGH_BYTES = /[\x80-\xff]/g;
-/** \udc80 stands for the byte 0x80. */
+/** Base of the surrogate escapes: \udc80 encodes the byte 0x80. */
 const ESCAPED_BYTES = 0xdc00;
-/** An escape that stands for something else than one ASCII character. */
+/** Pattern for a Unicode escape that does not encode an ASCII character. */
 const WIDE_ESCAPE = /\\u(?!00[0-7])/i;
 const LONE_SURROGATES = /([\udc80-\udcff])/u;
 
-/** Any bytes as a text of a document. `JSON.stringify` does where all of them are UTF-8. */
+/** Quotes a latin1 string as a JSON string, and escapes its high bytes unless it is valid UTF-8. */
 function quoteBytes(text: string): string {
   const quoted = JSON.stringify(text);
   if (isUtf8(bytesFromLatin1(text))) return quoted;
   return quoted.replace(HIGH_BYTES, (byte) => `\\udc${byte.charCodeAt(0).toString(16)}`);
 }
 
-/** A document of what `write` makes of texts, one character per byte. Most need no look at each text. */
+/**
+ * Returns the JSON that `write` builds with the given quoting function, as a latin1 string. `write`
+ * is called a second time, with a check of each string, only if its first result is not valid
+ * UTF-8.
+ */
 export function writeByteJson(write: (quote: Quote) => string): string {
   const document = write(JSON.stringify);
   return isUtf8(bytesFromLatin1(document)) ? document : write(quoteBytes);
@@ -46,16 +53,19 @@ function asIs(text: string): string {
   return text;
 }
 
-/** What a document holds, and what its texts, names of members included, stand for. Throws SyntaxError. */
+/**
+ * Parses binary-safe JSON. Returns the value, and a function that converts its strings and field
+ * names back to bytes. Throws `SyntaxError` on invalid input.
+ */
 export function parseByteJson(document: string): { value: unknown; bytesOf: Quote } {
-  // Without escapes the bytes of texts come out as they went in.
+  // Without non-ASCII escapes, `JSON.parse` passes the bytes of each string through unchanged.
   if (!WIDE_ESCAPE.test(document)) return { value: JSON.parse(document), bytesOf: asIs };
   const text = utf8TextOrUndefined(bytesFromLatin1(document));
   if (text === undefined) throw new SyntaxError("the document is not UTF-8");
   return { value: JSON.parse(text), bytesOf: bytesOfText };
 }
 
-// What follows looks at parts of parsed documents, and throws TypeError if they are something else.
+// The remaining functions narrow parsed JSON values, and throw `TypeError` on any other type.
 
 export function listOf(value: unknown): readonly unknown[] {
   if (Array.isArray(value)) return value;
@@ -69,7 +79,7 @@ export function membersOf(value: unknown): Readonly<Record<string, unknown>> {
   throw new TypeError("no object");
 }
 
-/** The bytes of a text. People write numbers for texts. */
+/** Returns the bytes of a JSON string. Also accepts a number, which handwritten JSON often has. */
 export function textOf(value: unknown, bytesOf: Quote): string {
   if (typeof value === "string") return bytesOf(value);
   if (typeof value === "number") return String(value);

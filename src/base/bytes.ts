@@ -1,5 +1,7 @@
-// Byte helpers shared by codecs and the store. Strings called "latin1" hold one byte per character
-// (U+0000..U+00FF): V8 keeps them at a byte a character, and `<` on them is byte order.
+// Byte array and string helpers shared by the codecs and the store.
+//
+// A "latin1" string holds one byte per character (U+0000..U+00FF). V8 stores such a string with one
+// byte per character, and comparing two of them with `<` gives byte order.
 
 import { Buffer, isUtf8 } from "node:buffer";
 
@@ -8,46 +10,46 @@ const textEncoder = new TextEncoder();
 /** The empty byte string. */
 export const NO_BYTES: Uint8Array<ArrayBuffer> = new Uint8Array(0);
 
-/** UTF-8 bytes of a text. */
+/** Encodes a string as UTF-8. */
 export function utf8Bytes(text: string): Uint8Array<ArrayBuffer> {
   return textEncoder.encode(text);
 }
 
-/** The text, or undefined if `bytes` are not valid UTF-8. */
+/** Decodes UTF-8. Returns undefined if `bytes` is not valid UTF-8. */
 export function utf8TextOrUndefined(bytes: Uint8Array): string | undefined {
   return isUtf8(bytes) ? nativeSlices.utf8Slice.call(bytes, 0, bytes.length) : undefined;
 }
 
-/** Whether bytes are valid UTF-8. A hundred times as fast as decoding where they are not. */
+/** Returns whether bytes are valid UTF-8. On invalid input it is 100 times faster than decoding. */
 export { isUtf8 };
 
 const NON_ASCII = /\P{ASCII}/u;
 
-/** Whether a text, or bytes as one, is ASCII: then both are the same. */
+/** Returns whether a string is ASCII, in which case its UTF-8 and latin1 encodings are equal. */
 export function isAscii(text: string): boolean {
   return !NON_ASCII.test(text);
 }
 
-/** Buffer's native slices, which take any Uint8Array: no Buffer is made around it first. */
+/** Native slice methods of `Buffer`. They accept any `Uint8Array`, which saves a wrapper object. */
 const nativeSlices = Buffer.prototype as unknown as {
   latin1Slice(this: Uint8Array, start: number, end: number): string;
   hexSlice(this: Uint8Array, start: number, end: number): string;
   utf8Slice(this: Uint8Array, start: number, end: number): string;
 };
 
-/** `bytes[start, end)`, one character per byte. */
+/** Returns `bytes[start, end)` as a latin1 string. */
 export function latin1FromRange(bytes: Uint8Array, start: number, end: number): string {
   return nativeSlices.latin1Slice.call(bytes, start, end);
 }
 
-/** One character per byte. */
+/** Returns `bytes` as a latin1 string. */
 export function latin1FromBytes(bytes: Uint8Array): string {
   return latin1FromRange(bytes, 0, bytes.length);
 }
 
-/** Below this length a loop beats a call out of JavaScript, */
+/** Length up to which a JavaScript loop is faster than a native call. */
 const LATIN1_LOOP_LENGTH_MAX = 64;
-/** and below this one the detour over base64, whose both ways are native. */
+/** Length from which a native round trip through base64 is faster than a loop. */
 const BASE64_LENGTH_MIN = 512;
 
 interface FromBase64 {
@@ -55,9 +57,10 @@ interface FromBase64 {
 }
 
 /**
- * Writes one byte per character at `offset`; there must be room. Long ASCII text goes through the
- * UTF-8 encoder, 10 to 60 times faster than a loop, as far as its first characters promise ASCII; other long text over base64, 10 times
- * faster.
+ * Writes a latin1 string at `offset`. The caller must ensure that it fits.
+ *
+ * A long string whose first characters are ASCII is tried with the UTF-8 encoder, which is 10 to 60
+ * times faster than a loop. Other long strings go through base64, which is 10 times faster.
  */
 export function writeLatin1(into: Uint8Array, offset: number, text: string): void {
   const length = text.length;
@@ -71,7 +74,7 @@ export function writeLatin1(into: Uint8Array, offset: number, text: string): voi
   }
   if (i === length) return;
   if (seen < 0x80) {
-    // A character above U+007F takes two bytes, so the text does not fit where ASCII would.
+    // A character above U+007F takes two bytes, so only a pure ASCII string fits completely.
     const { read } = textEncoder.encodeInto(text, into.subarray(offset, offset + length));
     if (read === length) return;
   }
@@ -82,17 +85,17 @@ export function writeLatin1(into: Uint8Array, offset: number, text: string): voi
   for (; i < length; i++) into[offset + i] = text.charCodeAt(i);
 }
 
-/** Inverse of {@linkcode latin1FromBytes}; characters above U+00FF are a caller's bug. */
+/** Inverts {@linkcode latin1FromBytes}. The string must not contain characters above U+00FF. */
 export function bytesFromLatin1(text: string): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(text.length);
   writeLatin1(bytes, 0, text);
   return bytes;
 }
 
-/** Ranges up to this length are copied by a loop: a view and a call cost more. */
+/** Length up to which a loop is faster than creating a view and calling `set`. */
 const COPY_LOOP_LENGTH_MAX = 48;
 
-/** Copies `from[start, end)` to `at`, where there must be room. */
+/** Copies `from[start, end)` to offset `at` of `into`. The caller must ensure that it fits. */
 export function copyRange(
   from: Uint8Array,
   start: number,
@@ -104,10 +107,13 @@ export function copyRange(
   else for (let i = start; i < end; i++) into[at++] = from[i];
 }
 
-/** Beyond this length a native copy beats a loop over words, the views that it needs included. */
+/** Length up to which a loop over 64-bit words is faster than two views and a native copy. */
 const COPY_WORDS_LENGTH_MAX = 256;
 
-/** {@linkcode copyRange} for callers that have views: several times as fast for short ranges. */
+/**
+ * Copies like {@linkcode copyRange}, but between `DataView`s, which is several times faster for
+ * short ranges.
+ */
 export function copyWords(
   from: DataView,
   start: number,
@@ -121,7 +127,7 @@ export function copyWords(
   } else if (length <= COPY_WORDS_LENGTH_MAX) {
     const last = length - 8;
     for (let i = 0; i < last; i += 8) into.setBigInt64(at + i, from.getBigInt64(start + i));
-    // The last word may overlap the one before it.
+    // The last word may overlap the previous word.
     into.setBigInt64(at + last, from.getBigInt64(start + last));
   } else {
     new Uint8Array(into.buffer, into.byteOffset + at, length)
@@ -129,25 +135,25 @@ export function copyWords(
   }
 }
 
-/** True iff equal length and content. */
+/** Returns whether two arrays have the same length and content. */
 export function bytesEqual(a: Uint8Array, b: Uint8Array): boolean {
   if (a.length !== b.length) return false;
   for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
   return true;
 }
 
-/** Lower-case hex, two digits a byte. */
+/** Encodes bytes as lower-case hex, with two digits per byte. */
 export function hexFromBytes(bytes: Uint8Array): string {
   return nativeSlices.hexSlice.call(bytes, 0, bytes.length);
 }
 
-/** Value of each character code below 128 as a hex digit; 255 if it is none. */
+/** Hex value of each ASCII character code, or 255 if the character is not a hex digit. */
 const HEX_DIGITS = Uint8Array.from({ length: 128 }, (_, code) => {
   const digit = parseInt(String.fromCharCode(code), 16);
   return Number.isNaN(digit) ? 255 : digit;
 });
 
-/** Inverse of {@linkcode hexFromBytes}; undefined for anything but pairs of hex digits. */
+/** Inverts {@linkcode hexFromBytes}. Returns undefined unless `hex` is pairs of hex digits. */
 export function bytesFromHex(hex: string): Uint8Array<ArrayBuffer> | undefined {
   if (hex.length % 2 !== 0) return undefined;
   const bytes = new Uint8Array(hex.length / 2);
@@ -160,7 +166,7 @@ export function bytesFromHex(hex: string): Uint8Array<ArrayBuffer> | undefined {
   return bytes;
 }
 
-/** Joins parts into one new array. */
+/** Concatenates `parts` into a new array. */
 export function concatBytes(parts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
   let length = 0;
   for (const part of parts) length += part.length;
@@ -173,7 +179,10 @@ export function concatBytes(parts: readonly Uint8Array[]): Uint8Array<ArrayBuffe
   return joined;
 }
 
-/** The first key, one character per byte, after all that begin with `prefix`; undefined if there is none. */
+/**
+ * Returns the exclusive end of the range of latin1 keys that start with `prefix`, or undefined if
+ * the range has no upper bound.
+ */
 export function prefixEnd(prefix: string): string | undefined {
   for (let i = prefix.length - 1; i >= 0; i--) {
     const code = prefix.charCodeAt(i);

@@ -1,12 +1,14 @@
-// JSON whose numbers survive being read and written again. JSON.parse rounds what has more than 15 digits and
-// makes infinity of 1e400, which JSON.stringify turns into null.
+// Lossless JSON parsing: numbers keep their value through a parse and stringify round trip.
+//
+// `JSON.parse` rounds numbers with more than 15 significant digits, and turns 1e400 into
+// `Infinity`, which `JSON.stringify` writes as null.
 
-/** What the language has (ES2027) and its types don't know yet. */
+/** `JSON.rawJSON` (ES2027), which the runtime supports but TypeScript does not declare yet. */
 interface JsonWithSource {
   rawJSON(text: string): unknown;
 }
 
-/** Any number in a document without such a run of digits or exponent is exact. */
+/** Pattern for long digit runs and large exponents. JSON without a match parses exactly. */
 const MAYBE_INEXACT = /\d[\d.]{15}|[eE][+-]?\d{3}/;
 const DIGITS_MAX = 15;
 
@@ -18,8 +20,9 @@ function isExact(value: number, source: string): boolean {
 }
 
 /**
- * As JSON.parse, but a number that would change is an object that JSON.stringify writes as it stood there.
- * Throws SyntaxError.
+ * Parses like `JSON.parse`, but represents each number that would lose precision as a raw JSON
+ * object, which `JSON.stringify` writes with its original digits. Throws `SyntaxError` on invalid
+ * input.
  */
 export function parseExactJson(text: string): unknown {
   if (!MAYBE_INEXACT.test(text)) return JSON.parse(text);

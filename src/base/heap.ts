@@ -1,4 +1,4 @@
-// A binary heap: of many items, the one that comes first in their order. For merges, whose first item moves on.
+// Binary min-heap for k-way merges, where the key of the first item advances in place.
 
 export class Heap<Item> {
   readonly #items: Item[] = [];
@@ -23,7 +23,7 @@ export class Heap<Item> {
     }
   }
 
-  /** Takes the first item out. */
+  /** Removes the first item. */
   shift(): void {
     const last = this.#items.pop();
     if (last === undefined || this.#items.length === 0) return;
@@ -31,7 +31,7 @@ export class Heap<Item> {
     this.moved();
   }
 
-  /** Call when the first item has moved back in the order. */
+  /** Restores the heap order after the key of the first item has increased. */
   moved(): void {
     const items = this.#items;
     const { length } = items;

@@ -1,14 +1,17 @@
-// A distribution of durations in fixed buckets: counting one costs a few comparisons and no memory. What
-// reads it turns it into the form that its readers want.
+// Latency histogram with fixed buckets. Recording a sample takes a few comparisons and does not
+// allocate. Exporters convert the counts to their own format.
 
-/** Upper bounds in seconds: from a memory access over HTTP to a time after which every client has given up. */
+/**
+ * Inclusive upper bounds of the buckets, from an in-memory read over HTTP to beyond client
+ * timeouts.
+ */
 export const DURATION_BOUNDS_SECONDS: readonly number[] = [
   ...[0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005],
   ...[0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10],
 ];
 
 export class DurationHistogram {
-  /** One count a bound, and one for what is beyond all of them. Not cumulative. */
+  /** Non-cumulative count for each bound, followed by the overflow bucket. */
   readonly counts = new Float64Array(DURATION_BOUNDS_SECONDS.length + 1);
   #sumSeconds = 0;
   #count = 0;

@@ -1,5 +1,4 @@
-// How many log lines of one kind a second are written: whatever makes everything worse must not be made worse still by
-// telling so.
+// Fixed-window rate limiter for one kind of log line, so that logging does not worsen an overload.
 
 const LINES_PER_SECOND_MAX = 10;
 const SECOND_MS = 1000;
@@ -10,9 +9,10 @@ export class LineAllowance {
   #left = 0;
 
   /**
-   * Whether a line may be written at `nowMs` (monotonic).
+   * Takes a permit to write one line at the monotonic time `nowMs`.
    *
-   * @returns undefined if not; else how many were left out since the last one
+   * @returns the number of lines suppressed since the last permit, or undefined to suppress this
+   * line
    */
   take(nowMs: number): number | undefined {
     if (nowMs - this.#secondFromMs >= SECOND_MS) {

@@ -1,2 +1,2 @@
-/** Version of this program, as `/cluster`, the handshake log and --version tell it. */
+/** Pontoon's version, as reported by `/cluster`, the handshake log and `--version`. */
 export const PONTOON_VERSION = "0.1.0";

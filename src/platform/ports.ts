@@ -1,38 +1,40 @@
-// The ports through which a node touches the world. Production code outside src/platform sees only
-// these interfaces; src/platform/deno implements them for real, test/sim under a virtual clock.
-// Nothing here may carry a default that reaches for Deno.*, Date, timers or randomness.
+// Interfaces for all of a node's I/O, time and randomness (ports and adapters).
+//
+// Production code outside `src/platform` uses only these interfaces. `src/platform/deno` implements
+// them on the real runtime, and `test/sim` in a deterministic simulation. Nothing here may have a
+// default that uses `Deno.*`, `Date`, timers or randomness.
 
 /** A pending timer or deferred call. */
 export interface TimerHandle {
-  /** Idempotent; the callback never runs afterwards. */
+  /** Cancels the callback, which never runs afterwards. Idempotent. */
   cancel(): void;
 }
 
-/** Time. Safety never depends on `wallMs`; durations are always measured with `monotonicMs`. */
+/** Clocks and timers. Safety never depends on `wallMs`, and durations always use `monotonicMs`. */
 export interface Clock {
-  /** Milliseconds since an arbitrary origin, never running back, fractions included. */
+  /** Returns fractional milliseconds since an arbitrary origin. The value never decreases. */
   monotonicMs(): number;
-  /** Milliseconds since the Unix epoch as this machine believes; may jump either way. */
+  /** Returns milliseconds since the Unix epoch. The value may jump in either direction. */
   wallMs(): number;
   /** Calls `callback` once, no earlier than `delayMs` from now. */
   setTimer(delayMs: number, callback: () => void): TimerHandle;
-  /** Calls `callback` after the I/O events that are ready now have been handled (setImmediate). */
+  /** Calls `callback` after the I/O events that are currently ready, like `setImmediate`. */
   defer(callback: () => void): TimerHandle;
 }
 
-/** Randomness. Never used for secrets other than `bytes`, which is cryptographic in production. */
+/** Source of randomness. Only `bytes` is cryptographically secure, and only in production. */
 export interface Random {
-  /** Uniform in [0, 1). */
+  /** Returns a uniformly distributed number in [0, 1). */
   float(): number;
-  /** Uniform integer in [0, bound); `bound` is 1..2^32. */
+  /** Returns a uniformly distributed integer in [0, bound). `bound` must be in 1..2^32. */
   int(bound: number): number;
-  /** `length` unpredictable bytes. */
+  /** Returns `length` random bytes. */
   bytes(length: number): Uint8Array<ArrayBuffer>;
 }
 
 /**
- * What went wrong in a disk call. `no-space`: the disk or a quota is full; `no-files`: the process or the
- * system has as many files open as it may; `other` carries the system's words in the message.
+ * Cause of a failed disk call. `no-space` means that the disk or a quota is full, and `no-files`
+ * that the process or system is out of file descriptors. For `other`, see the error's message.
  */
 export type DiskErrorCode =
   | "not-found"
@@ -43,7 +45,7 @@ export type DiskErrorCode =
   | "locked"
   | "other";
 
-/** Every failing disk call throws or rejects with this. */
+/** Error that every failed disk call throws or rejects with. */
 export class DiskError extends Error {
   override name = "DiskError";
   readonly code: DiskErrorCode;
@@ -53,102 +55,108 @@ export class DiskError extends Error {
   }
 }
 
-/** Whether a call failed for want of space or of file handles: it may succeed later, and nothing is broken. */
+/**
+ * Returns whether a call failed for lack of disk space or descriptors, so that a retry may succeed.
+ */
 export function isWantOfRoom(error: unknown): error is DiskError {
   return error instanceof DiskError && (error.code === "no-space" || error.code === "no-files");
 }
 
 /**
- * An open file with explicit offsets.
+ * An open file with positional reads and writes.
  *
- * *Contract:* what was written is readable at once; it survives a process crash when the call
- * returned, and a power cut only when a later `sync` resolved (plus `Disk.syncDirectory` of the
- * folder for a file newly created or renamed). After a failed `sync` nothing may be assumed of
- * anything unsynced, and the caller must end the process.
+ * Written data is readable immediately, and survives a process crash once the write has returned.
+ * It survives a power loss only after a later `sync` has resolved. A newly created or renamed file
+ * also needs `Disk.syncDirectory`. After a failed `sync`, the state of all unsynced data is
+ * unknown, and the caller must exit the process (invariant: failed-sync-is-fatal).
  */
 export interface DiskFile {
   readonly path: string;
-  /** Writes all of `bytes` at `offset`, extending the file if need be. Throws DiskError. */
+  /** Writes all of `bytes` at `offset`, extending the file if necessary. Throws `DiskError`. */
   writeSync(bytes: Uint8Array, offset: number): void;
-  /** Reads up to `into.length` bytes from `offset`; returns the number read, 0 at the end. */
+  /** Reads up to `into.length` bytes at `offset`. Returns the number read, or 0 at end of file. */
   readSync(into: Uint8Array, offset: number): number;
-  /** Like `readSync`, but off the event loop; for bulk work. */
+  /** Works like `readSync`, but does not block the event loop. Use it for bulk reads. */
   read(into: Uint8Array, offset: number): Promise<number>;
-  /** Like `writeSync`, but off the event loop; for bulk work. */
+  /** Works like `writeSync`, but does not block the event loop. Use it for bulk writes. */
   write(bytes: Uint8Array, offset: number): Promise<void>;
-  /** Makes content and size durable (fdatasync). Off the event loop. */
+  /** Makes the content and size durable (`fdatasync`) without blocking the event loop. */
   sync(): Promise<void>;
-  /** `sync`, blocking; for start and stop only. */
+  /** Works like `sync`, but blocks. Use it only during startup and shutdown. */
   syncSync(): void;
   sizeSync(): number;
-  /** Cuts or extends (with zeros) to `sizeBytes`. */
+  /** Truncates the file to `sizeBytes`, or extends it with zeros. */
   truncateSync(sizeBytes: number): void;
   close(): void;
 }
 
 export interface OpenOptions {
-  /** Create if absent. */
+  /** Whether to create the file if it does not exist. */
   create?: boolean;
-  /** With `create`: fail with `exists` if the file is there. */
+  /** Whether `create` fails with `exists` if the file already exists. */
   exclusive?: boolean;
-  /** Cut to zero length on open. */
+  /** Whether to truncate the file to zero length. */
   truncate?: boolean;
 }
 
-/**
- * One data directory. Paths are relative to it, separated by "/"; ".." is refused.
- */
+/** A data directory. Paths are relative to it and separated by "/". A ".." segment is rejected. */
 export interface Disk {
-  /** Throws DiskError `not-found` if the file is absent and `create` is not set. */
+  /** Opens a file. Throws `DiskError` `not-found` if it is missing and `create` is not set. */
   open(path: string, options?: OpenOptions): DiskFile;
-  /** Creates `path` and its parents. No error if it is there. */
+  /** Creates the directory `path` and its parents. Succeeds if it already exists. */
   mkdir(path: string): void;
-  /** Names (not paths) in a folder, sorted; empty if the folder is absent. "" is the root. */
+  /** Returns the sorted names in a directory, or none if it is missing. The path "" is the root. */
   list(path: string): string[];
   exists(path: string): boolean;
-  /** Atomically replaces `to`. Durable after `syncDirectory` of the folder(s). */
+  /** Atomically replaces `to`. The rename is durable after `syncDirectory` of both directories. */
   rename(from: string, to: string): void;
-  /** No error if absent. Durable after `syncDirectory`. */
+  /**
+   * Removes a file, and succeeds if it is missing. The removal is durable after `syncDirectory`.
+   */
   remove(path: string): void;
-  /** Makes creations, renames and removals in folder `path` durable. */
+  /** Makes creations, renames and removals in the directory `path` durable. */
   syncDirectory(path: string): Promise<void>;
-  /** `syncDirectory`, blocking; for start and stop only. */
+  /** Works like `syncDirectory`, but blocks. Use it only during startup and shutdown. */
   syncDirectorySync(path: string): void;
-  /** Takes the directory's lock for the life of the process; throws DiskError `locked`. */
+  /**
+   * Locks the data directory until the process exits. Throws `DiskError` `locked` if it is in use.
+   */
   lock(): void;
-  /** Bytes that can still be written, as the file system says. */
+  /** Returns the free space that the file system reports. */
   freeBytes(): number;
 }
 
-/** `host:port`; IPv6 hosts in brackets. */
+/** Network address in the form `host:port`, with IPv6 hosts in brackets. */
 export type Address = string;
 
 /** A reliable ordered byte stream (TCP). */
 export interface Connection {
   readonly remote: Address;
-  /** Resolves with the number of bytes read, or null at the end; rejects when the link broke. */
+  /** Resolves with the number of bytes read, or null at end of stream. Rejects on a broken link. */
   read(into: Uint8Array): Promise<number | null>;
-  /** Resolves when all of `bytes` was handed to the transport; rejects when the link broke. At most
-   * one write may be pending; `bytes` must not be touched until it resolves. */
+  /**
+   * Resolves when the transport has accepted all of `bytes`, and rejects on a broken link. At most
+   * one write may be pending, and the caller must not modify `bytes` until it resolves.
+   */
   write(bytes: Uint8Array): Promise<void>;
-  /** Idempotent. Pending reads end with null or reject. */
+  /** Closes the connection. Pending reads resolve with null or reject. Idempotent. */
   close(): void;
 }
 
 export interface Listener {
-  /** The bound address, the real port included when 0 was asked for. */
+  /** Bound address, with the assigned port if port 0 was requested. */
   readonly address: Address;
   close(): void;
 }
 
 export interface Network {
-  /** Rejects with an Error naming the address when it can't be bound. */
+  /** Starts listening. Rejects with an error that names the address if it cannot be bound. */
   listen(address: Address, onConnection: (connection: Connection) => void): Promise<Listener>;
-  /** Rejects when the peer can't be reached within `timeoutMs`. */
+  /** Connects to `address`. Rejects if the peer cannot be reached within `timeoutMs`. */
   dial(address: Address, timeoutMs: number): Promise<Connection>;
 }
 
-/** Answers a request. `address` tells the client's, without its port. */
+/** Handler for one HTTP request. `address` returns the client's IP address, without its port. */
 export type HttpHandler = (
   request: Request,
   address?: () => string,
@@ -156,67 +164,74 @@ export type HttpHandler = (
 
 export interface HttpListener {
   readonly address: Address;
-  /** Stops accepting; resolves when requests in flight are answered or `graceMs` has passed. */
+  /** Stops accepting connections. Resolves when requests in flight finish, or after `graceMs`. */
   shutdown(graceMs: number): Promise<void>;
 }
 
 export interface HttpServer {
-  /** Whether clients speak TLS to it, and when its certificate ends, in ms since the Unix epoch. */
+  /** Expiry of the server's certificate in ms since the Unix epoch. Undefined without TLS. */
   readonly tls?: { readonly endsMs: number } | undefined;
   listen(address: Address, handler: HttpHandler): Promise<HttpListener>;
 }
 
 export type LogLevel = "debug" | "info" | "warn" | "error";
 
-/** Structured log lines. Fields must be plain JSON values. */
+/** Structured logger. Fields must be plain JSON values. */
 export interface Log {
   log(level: LogLevel, message: string, fields?: Record<string, unknown>): void;
-  /** A log that adds `fields` to every line. */
+  /** Returns a logger that adds `fields` to every line. */
   with(fields: Record<string, unknown>): Log;
 }
 
-/** Pure cryptography that has to be synchronous. Deterministic, so real in simulation too. */
+/** Synchronous hash functions. They are deterministic, so the simulation uses the real ones. */
 export interface Digest {
-  /** HMAC-SHA-256, 32 bytes. */
+  /** Returns the 32-byte HMAC-SHA-256. */
   hmacSha256(key: Uint8Array, data: Uint8Array): Uint8Array<ArrayBuffer>;
-  /** SHA-256, 32 bytes. */
+  /** Returns the 32-byte SHA-256. */
   sha256(data: Uint8Array): Uint8Array<ArrayBuffer>;
-  /** SHA-1, 20 bytes. Protects nothing: clients of Redis name their scripts by it. */
+  /** Returns the 20-byte SHA-1. It is used only to identify Redis scripts, not for security. */
   sha1(data: Uint8Array): Uint8Array<ArrayBuffer>;
-  /** True iff equal; time depends on the lengths only. */
+  /** Compares in constant time: the duration depends only on the lengths. */
   equal(a: Uint8Array, b: Uint8Array): boolean;
 }
 
-/** How a node ends when going on would be unsafe (failed sync, broken invariant). Never returns. */
+/**
+ * Process control and resource statistics. Optional methods are absent if the runtime lacks them.
+ */
 export interface Process {
   /**
-   * Logs `reason` and ends the process (in simulation: the incarnation) at once. `isFinal`: to start it again as it is
-   * would not help.
+   * Logs `reason` and exits immediately, because continuing would be unsafe (a failed fsync, a
+   * broken invariant). In simulation it ends the incarnation. `isFinal` means that a restart would
+   * not help.
    */
   fatal(reason: string, cause?: unknown, isFinal?: boolean): never;
-  /** Gives memory that is not used any more back to the system, if the runtime can; blocks meanwhile. */
+  /** Runs a full garbage collection that returns unused memory to the operating system. Blocks. */
   releaseMemory?(): void;
-  /** The same for memory that was freed already and that the allocator keeps; soon after the call. */
+  /**
+   * Makes the allocator return already freed memory to the operating system, shortly afterwards.
+   */
   trimMemory?(): void;
-  /** Resident memory of the process, if the runtime can tell. */
+  /** Returns the resident set size of the process. */
   memoryBytes?(): number;
-  /** What of it the program's objects and buffers take, garbage that is not collected yet included, likewise. */
+  /** Returns the memory allocated for objects and buffers, including uncollected garbage. */
   allocatedBytes?(): number;
-  /** Memory of the whole machine; undefined where the process may not ask. */
+  /** Returns the machine's total memory, or undefined if the process lacks the permission. */
   machineMemoryBytes?(): number | undefined;
-  /** Memory of the program's own objects, likewise. */
+  /** Returns the used size of the JavaScript heap. */
   heapBytes?(): number;
-  /** Processor time since the start, likewise. */
+  /** Returns the CPU time used since the process started. */
   cpuSeconds?(): number;
 }
 
-/** Everything a node gets from outside. */
+/** All external dependencies of a node. */
 export interface Platform {
   readonly clock: Clock;
   readonly random: Random;
   readonly disk: Disk;
   readonly network: Network;
-  /** For clients that don't speak HTTP: with the API's certificates, and none asked of the client. */
+  /**
+   * Network for non-HTTP clients. It uses the API's certificate and requests no client certificate.
+   */
   readonly clients: Network;
   readonly http: HttpServer;
   readonly log: Log;

@@ -1,4 +1,4 @@
-// Byte helpers against the plain way to do the same.
+// Tests the optimized byte helpers against naive equivalents.
 
 import { assertEquals } from "@std/assert";
 import {
@@ -13,7 +13,7 @@ Deno.test("copyWords copies ranges of any length, and nothing beside them", () =
   const from = Uint8Array.from({ length: 400 }, (_, i) => i * 31 + 1);
   for (let length = 0; length < 300; length++) {
     const into = new Uint8Array(400).fill(0xee);
-    // Views that do not begin where their buffers do.
+    // Both views start at a nonzero offset in their buffers.
     copyWords(new DataView(from.buffer, 3), 5, 5 + length, new DataView(into.buffer, 1), 9);
     const expected = new Uint8Array(400).fill(0xee);
     expected.set(from.subarray(8, 8 + length), 10);
@@ -34,7 +34,7 @@ Deno.test("UTF-8 is read as it is, byte order marks included, and anything else 
   for (const text of ["", "a\u0000\u007f", "\ufeffé漢😀", "é".repeat(5000)]) {
     assertEquals(utf8TextOrUndefined(utf8Bytes(text)), text);
   }
-  // An overlong form, half a surrogate pair, beyond Unicode, cut off.
+  // The cases are an overlong form, a lone surrogate, a code point beyond Unicode and a truncation.
   for (const bytes of [[0xc0, 0x80], [0xed, 0xa0, 0x80], [0xf4, 0x90, 0x80, 0x80], [0x61, 0xc3]]) {
     assertEquals(utf8TextOrUndefined(Uint8Array.from(bytes)), undefined);
   }

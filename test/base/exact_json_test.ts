@@ -1,4 +1,4 @@
-// Numbers keep their digits from text to text, and documents stay what JSON.parse makes of them.
+// Tests that `parseExactJson` preserves numbers and otherwise behaves like `JSON.parse`.
 
 import { assertEquals, assertThrows } from "@std/assert";
 import fc from "fast-check";
@@ -23,7 +23,7 @@ Deno.test("parseExactJson() keeps every digit that a double would lose", () => {
 
 Deno.test("parseExactJson() is JSON.parse() for everything else", () => {
   fc.assert(fc.property(fc.jsonValue(), fc.boolean(), (value, scanned) => {
-    // The string makes it look at every number.
+    // A string of 16 digits forces the slow path, which checks every number.
     const text = JSON.stringify(scanned ? [value, "1234567890123456"] : value);
     assertEquals(again(text), text);
   }));

@@ -1,4 +1,4 @@
-// Slots against the published vectors of Redis Cluster, whose tags and tools should carry over.
+// Tests hash slots and hash tags against the published Redis Cluster test vectors.
 
 import { assertEquals } from "@std/assert";
 import { crc16, hashTag, slotOf } from "../../src/base/slot.ts";

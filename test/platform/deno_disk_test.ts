@@ -1,3 +1,5 @@
+// Tests `DenoDisk` and its files against a real temporary directory.
+
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { DenoDisk } from "../../src/platform/deno/mod.ts";
 import { DiskError } from "../../src/platform/ports.ts";

@@ -1,3 +1,5 @@
+// Tests `DenoNetwork` and `DenoHttpServer` over loopback sockets.
+
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { DenoHttpServer, DenoNetwork, parseAddress } from "../../src/platform/deno/mod.ts";
 import type { Connection } from "../../src/platform/ports.ts";
@@ -73,7 +75,7 @@ Deno.test("DenoHttpServer.shutdown() ends within its grace though an event strea
   const reader = response.body!.getReader();
   assertEquals((await reader.read()).value, new Uint8Array([1]));
   await server.shutdown(10);
-  await assertRejects(() => fetch(`http://${server.address}/`)); // no longer accepting
+  await assertRejects(() => fetch(`http://${server.address}/`)); // The listener is closed.
   await reader.cancel();
 });
 

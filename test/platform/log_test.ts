@@ -1,4 +1,4 @@
-// The JSON log lines of a node.
+// Tests the JSON lines that `DenoLog` writes.
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { DenoLog } from "../../src/platform/deno/log.ts";

@@ -1,4 +1,4 @@
-// Which certificates a node takes, and how its listeners change over to new ones.
+// Tests TLS certificate validation and the rotation of certificates on running listeners.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { DenoHttpServer, oneAtATime, TlsNetwork, usableTls } from "../../src/platform/deno/mod.ts";
@@ -6,7 +6,7 @@ import type { TlsMaterial, TlsSource } from "../../src/platform/deno/mod.ts";
 import type { Log } from "../../src/platform/ports.ts";
 import { lacks } from "../support/needs.ts";
 
-/** A certificate that signs itself, and its key. */
+/** Generates a self-signed certificate and its key with `openssl`. */
 async function selfSigned(): Promise<TlsMaterial> {
   const dir = Deno.makeTempDirSync({ prefix: "pontoon-tls-" });
   const { success, stderr } = await new Deno.Command("openssl", {
@@ -44,7 +44,7 @@ class HandSource implements TlsSource {
 
 const LOG: Log = { log: () => {}, with: () => LOG };
 
-/** Asks until the answer is the one of the new certificate: no other one is trusted. */
+/** Retries `attempt` until it succeeds, for up to 30 seconds. */
 async function reached(attempt: () => Promise<void>): Promise<void> {
   const deadlineMs = performance.now() + 30_000;
   for (;;) {
@@ -111,7 +111,7 @@ Deno.test({
       using client = Deno.createHttpClient({ caCerts: [third.cert] });
       assertEquals(await (await fetch(`https://${http.address}/`, { client })).text(), "here");
     });
-    // The dialling side trusts `third` alone, and shows it.
+    // The dialing side trusts only `third`, and presents it as its client certificate.
     await reached(async () => (await peers.dial(links.address, 5000)).close());
     await accepted.promise;
     links.close();
@@ -121,7 +121,7 @@ Deno.test({
       await reached(() => Promise.resolve(assert(isFree(port), `${address} is still taken`)));
     }
   },
-  // Deno's server ends its connections by itself, a little later.
+  // Deno's server closes its connections asynchronously, after the test has finished.
   sanitizeOps: false,
   sanitizeResources: false,
 });

@@ -1,9 +1,8 @@
-// Clock over performance.now, Date.now and timers.
+// Implements `Clock` with `performance.now`, `Date.now` and the runtime's timers.
 
 import { clearImmediate, setImmediate } from "node:timers";
 import type { Clock, TimerHandle } from "../ports.ts";
 
-/** The machine's clocks. */
 export class DenoClock implements Clock {
   monotonicMs(): number {
     return performance.now();

@@ -1,5 +1,7 @@
-// Disk over node:fs and Deno's directory calls, rooted at one directory. A created or renamed file is durable
-// only after `syncDirectory`, as on any POSIX system; nothing here syncs on its own.
+// Implements `Disk` with `node:fs` and Deno's directory functions, rooted at one directory.
+//
+// Nothing is synced implicitly. As on any POSIX system, a created or renamed file is durable only
+// after `syncDirectory`.
 
 import * as fs from "node:fs";
 import type { Disk, DiskErrorCode, DiskFile, OpenOptions } from "../ports.ts";
@@ -29,7 +31,7 @@ function failure(action: string, path: string, cause: unknown): DiskError {
   return new DiskError(codeOf(cause), `Cannot ${action} ${path}: ${reason}`, { cause });
 }
 
-/** Runs a blocking call, turning what it throws into a DiskError. */
+/** Runs a blocking call and converts any exception into a `DiskError`. */
 function attempt<T>(action: string, path: string, call: () => T): T {
   try {
     return call();
@@ -46,7 +48,7 @@ async function attemptAsync<T>(action: string, path: string, call: () => Promise
   }
 }
 
-/** The callback forms of node:fs as promises of the number of bytes moved. */
+/** Wraps a callback-style `node:fs` call in a promise for the number of bytes transferred. */
 function moved(call: (done: (cause: Error | null, bytes: number) => void) => void) {
   return new Promise<number>((resolve, reject) => {
     call((cause, bytes) => cause === null ? resolve(bytes) : reject(cause));
@@ -54,9 +56,9 @@ function moved(call: (done: (cause: Error | null, bytes: number) => void) => voi
 }
 
 /**
- * Transfers are pread and pwrite of node:fs, so that no offset is shared between calls and a blocking
- * write may go on beside a sync or a bulk read in flight. Measured at 4 KiB: 1.5 us a write against
- * 1.9 us for seek and write of Deno.FsFile; its fdatasync is no slower either.
+ * File that uses `pread` and `pwrite` through `node:fs`. Calls share no file offset, so a blocking
+ * write can run concurrently with an fsync or a bulk read. A 4 KiB write was measured at 1.5 µs,
+ * against 1.9 µs for seek and write on `Deno.FsFile`, and `fdatasync` is no slower.
  */
 class DenoFile implements DiskFile {
   readonly path: string;
@@ -148,21 +150,23 @@ function openFlags({ create = false, exclusive = false, truncate = false }: Open
   return flags;
 }
 
-/** The directory `root` of the machine's file system. Creates it if need be. */
+/**
+ * `Disk` on the local file system. The constructor creates the directory `root` if it is missing.
+ */
 export class DenoDisk implements Disk {
   readonly #root: string;
   readonly #spare: SpareFiles | undefined;
-  /** Held open, and thereby locked, for the life of the process. */
+  /** Lock file, which stays open and locked until the process exits. */
   #lock: Deno.FsFile | undefined;
 
-  /** `spare` is given up when nothing can be opened any more. */
+  /** The descriptors reserved by `spare` are released when the process runs out of descriptors. */
   constructor(root: string, spare?: SpareFiles) {
     this.#root = root.replace(/\/+$/, "");
     this.#spare = spare;
     attempt("create", root, () => Deno.mkdirSync(root, { recursive: true }));
   }
 
-  /** What `open` gives, with a spare handle if there is no other. */
+  /** Calls `open`. If no descriptor is available, releases the reserve and retries once. */
   #opened<T>(open: () => T): T {
     try {
       return open();

@@ -1,5 +1,5 @@
-// HttpServer over Deno.serve, with TLS if there are certificates. Silent on start; never lets a handler's
-// error reach the client as such.
+// Implements `HttpServer` with `Deno.serve`, using TLS if certificates are configured. It prints
+// nothing at startup, and turns a handler's exception into an empty 500 response.
 
 import { X509Certificate } from "node:crypto";
 import type { Address, HttpHandler, HttpListener, HttpServer, Log } from "../ports.ts";
@@ -7,27 +7,36 @@ import { formatAddress, targetOf } from "./network.ts";
 import type { SpareFiles } from "./spare_files.ts";
 import { oneAtATime, type TlsSource } from "./tls_material.ts";
 
-/** While the old server gives the address up, after certificates were replaced. */
+/**
+ * Interval between bind attempts while the old server releases its address after a certificate
+ * rotation.
+ */
 const REBIND_INTERVAL_MS = 2;
-/** Longest that a refused request's body is read on. */
+/** Maximum time spent draining the body of a rejected request. */
 const DROPPED_MS_MAX = 10_000;
-/** Between two looks whether connections can be accepted again. */
+/** Interval between checks whether connections can be accepted again. */
 const REFUSED_PAUSE_MS = 100;
-/** Requests of a replaced server get this long to finish; then it is left to itself. */
+/** Grace period for the requests of a replaced server. The server is not awaited any longer. */
 const REPLACED_GRACE_MS = 30_000;
 
 /**
- * Before a shutdown. It closes connections of which nothing has been read, though their requests have arrived: those
- * that came while this process was busy.
+ * Delay before a shutdown. `server.shutdown()` closes connections from which nothing has been read,
+ * even if their requests arrived while the process was busy.
  */
 const LAST_READ_MS = 10;
-/** It passes in as many parts: between two of them connections are read, however late a busy machine is. */
+/**
+ * Number of timers into which the delay is split. Sockets are polled between two timers, however
+ * late a busy machine fires them.
+ */
 const LAST_READS = 5;
 
 type Server = Deno.HttpServer<Deno.NetAddr>;
 
-/** `server.shutdown()` waits for event streams for ever, and aborting a server that is shutting down
- * throws outside any call; so after the grace it is left to the end of the process. */
+/**
+ * Shuts a server down, waiting for at most `graceMs`. `server.shutdown()` waits indefinitely for
+ * event streams, and aborting a server during its shutdown throws an uncatchable error. After the
+ * grace period, remaining streams therefore stay open until the process exits.
+ */
 async function shutdown(server: Server, graceMs: number): Promise<void> {
   for (let i = 0; i < LAST_READS; i++) {
     await new Promise((resolve) => setTimeout(resolve, LAST_READ_MS / LAST_READS));
@@ -39,8 +48,9 @@ async function shutdown(server: Server, graceMs: number): Promise<void> {
 }
 
 /**
- * Over HTTP/2 a client sees a broken stream, not the answer, if that comes before the end of what it sends: what no
- * route has begun to read is read and dropped first, within bounds.
+ * Runs the handler and, before returning an error response over HTTP/2, drains a request body that
+ * no route has started to read. A client that is still sending would otherwise see a stream reset
+ * instead of the response.
  */
 async function answered(
   request: Request,
@@ -48,7 +58,7 @@ async function answered(
   handler: HttpHandler,
 ): Promise<Response> {
   const response = await handler(request, address);
-  // HTTP/1 clients can stop in time, and name the host in a header of their own.
+  // HTTP/1 clients, which send a `Host` header, can handle an early response.
   if (response.status < 400 || request.headers.has("host")) return response;
   if (request.body === null || request.bodyUsed) return response;
   const timer = AbortSignal.timeout(DROPPED_MS_MAX);
@@ -57,13 +67,13 @@ async function answered(
   return response;
 }
 
-/** HTTP/1.1 and HTTP/2 server of this machine. */
+/** HTTP/1.1 and HTTP/2 server. */
 export class DenoHttpServer implements HttpServer {
   readonly #tls: TlsSource | undefined;
   readonly #log: Log | undefined;
   readonly #spare: SpareFiles | undefined;
 
-  /** `spare` tells when there is room for connections again. */
+  /** `spare` reports when descriptors are available for new connections again. */
   constructor(tls?: TlsSource, log?: Log, spare?: SpareFiles) {
     this.#tls = tls;
     this.#log = log;
@@ -88,7 +98,7 @@ export class DenoHttpServer implements HttpServer {
         onListen: () => {},
         onError: () => new Response(null, { status: 500 }),
       }, (request, info) => {
-        // Asked for where it is needed only: it costs as much as a small answer.
+        // The address is looked up lazily, because the lookup costs as much as a small response.
         const address = () => info.remoteAddr.hostname;
         return this.#tls === undefined
           ? handler(request, address)
@@ -99,7 +109,7 @@ export class DenoHttpServer implements HttpServer {
     };
     let server: Server;
     let stopping = false;
-    /** Binds the address again. Requests on the connections of before go on being answered. */
+    /** Binds the address again. The old server keeps serving its existing connections. */
     const rebind = async (mayServe: () => boolean, intervalMs: number) => {
       while (!stopping) {
         try {
@@ -108,12 +118,12 @@ export class DenoHttpServer implements HttpServer {
             return;
           }
         } catch {
-          // Not given up yet.
+          // The old server has not released the address yet.
         }
         await new Promise((resolve) => setTimeout(resolve, intervalMs));
       }
     };
-    // Deno.serve ends when a connection can't be accepted, for want of file handles as a rule.
+    // `Deno.serve` stops when it cannot accept a connection, usually for lack of descriptors.
     const refused = async (from: Server, cause: unknown) => {
       if (stopping || from !== server) return;
       this.#spare?.release();

@@ -1,4 +1,4 @@
-// Log as JSON lines on standard error. A disabled level costs one comparison.
+// Implements `Log` as JSON lines on standard error. A disabled level costs one comparison.
 
 import { escapeControls } from "../../base/control_characters.ts";
 import type { Log, LogLevel } from "../ports.ts";
@@ -12,11 +12,11 @@ function writeLine(line: string): void {
     let written = 0;
     while (written < bytes.length) written += Deno.stderr.writeSync(bytes.subarray(written));
   } catch {
-    // The log is not read any more (the reader of a pipe is gone); the node goes on.
+    // The reader of the pipe has exited. The node keeps running without a log.
   }
 }
 
-/** JSON lines {time, level, message, ...fields} at or above `level`. */
+/** Logger that writes `{time, level, message, ...fields}` for messages at or above `level`. */
 export class DenoLog implements Log {
   readonly #level: LogLevel;
   readonly #fields: Record<string, unknown>;

@@ -1,6 +1,7 @@
-// The Deno implementation of every port, as one Platform. Permissions it needs: --allow-read and
-// --allow-write for the data directory, --allow-net for the two addresses and the peers, and
-// --allow-sys=statfs for the free space of the disk.
+// Assembles the Deno implementations of all ports into a `Platform`.
+//
+// It needs `--allow-read` and `--allow-write` for the data directory, `--allow-net` for the
+// listeners and peers, and `--allow-sys=statfs` for the free disk space.
 
 import process from "node:process";
 import type { LogLevel, Platform } from "../ports.ts";
@@ -29,23 +30,27 @@ export { tellSupervisor } from "./watchdog.ts";
 export { watchFiles } from "./watched_file.ts";
 export { DenoClock, DenoDisk, DenoHttpServer, DenoLog, DenoNetwork, DenoRandom, NodeDigest };
 
-/** Exit code of a node that ended itself because going on would have been unsafe. */
+/** Exit code of a node that stopped because continuing would have been unsafe. */
 const EXIT_FATAL = 70;
-/** The same, and starting it again does not help before its operator has done what the log says. */
+/**
+ * Exit code of a fatal error that a restart does not fix. The operator must act on the log first.
+ */
 const EXIT_FINAL = 78;
 
-/** What Redis itself tells a client beyond its limit. */
+/** Reply that Redis sends to a client beyond its connection limit. */
 const REDIS_REJECTION = new TextEncoder().encode("-ERR max number of clients reached\r\n");
 
 interface DenoPlatformOptions {
   readonly dataDir: string;
   readonly logLevel: LogLevel;
   readonly name: string;
-  /** With it the API speaks TLS; with a CA in it the peer links do too, and ask for a certificate. */
+  /** Certificates that enable TLS for clients. If they include a CA, peer links use mutual TLS. */
   readonly tls?: TlsSource;
 }
 
-/** The machine as a {@linkcode Platform}; throws DiskError if `dataDir` can't be created. */
+/**
+ * Creates the production {@linkcode Platform}. Throws `DiskError` if `dataDir` cannot be created.
+ */
 export function createDenoPlatform(options: DenoPlatformOptions): Platform {
   const log = new DenoLog(options.logLevel, { node: options.name });
   const { tls, dataDir } = options;
@@ -86,7 +91,7 @@ export function createDenoPlatform(options: DenoPlatformOptions): Platform {
         return (user + system) / 1e6;
       },
       trimMemory,
-      // There with --v8-flags=--expose-gc only, which `deno task node` gives.
+      // `gc` exists only with `--v8-flags=--expose-gc`, which `deno task node` passes.
       releaseMemory: () =>
         (globalThis as { gc?: (options: object) => void }).gc?.({
           type: "major",

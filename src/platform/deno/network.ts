@@ -1,9 +1,11 @@
-// Network over Deno.listen and Deno.connect.
+// Implements `Network` over plain TCP with `Deno.listen` and `Deno.connect`.
 
 import type { Address, Connection, Listener, Network } from "../ports.ts";
 import type { ConnectionLimit } from "./spare_files.ts";
 
-/** Splits `host:port`, brackets of IPv6 hosts removed; undefined if malformed. */
+/**
+ * Parses `host:port` and strips the brackets of an IPv6 host. Returns undefined if it is malformed.
+ */
 export function parseAddress(address: Address): { hostname: string; port: number } | undefined {
   const match = /^(?:\[([0-9a-fA-F:.%]+)\]|([^:[\]]+)):(\d{1,5})$/.exec(address);
   if (match === null) return undefined;
@@ -16,7 +18,7 @@ export function formatAddress({ hostname, port }: { hostname: string; port: numb
   return hostname.includes(":") ? `[${hostname}]:${port}` : `${hostname}:${port}`;
 }
 
-/** As {@linkcode parseAddress}; throws if malformed. */
+/** Works like {@linkcode parseAddress}, but throws if the address is malformed. */
 export function targetOf(address: Address): { hostname: string; port: number } {
   const result = parseAddress(address);
   if (result === undefined) throw new Error(`Cannot use address "${address}": not host:port`);
@@ -53,7 +55,7 @@ class DenoConnection implements Connection {
   }
 }
 
-/** TCP of this machine. */
+/** TCP network with an optional limit on accepted connections. */
 export class DenoNetwork implements Network {
   readonly #limit: ConnectionLimit | undefined;
 
@@ -61,7 +63,7 @@ export class DenoNetwork implements Network {
     this.#limit = limit;
   }
 
-  // Binding is synchronous here; the port allows for platforms where it is not.
+  // Binding is synchronous in Deno. The interface is asynchronous for other implementations.
   listen(address: Address, onConnection: (connection: Connection) => void): Promise<Listener> {
     let listener: Deno.TcpListener;
     try {
@@ -76,13 +78,13 @@ export class DenoNetwork implements Network {
         try {
           accepted = await listener.accept();
         } catch (cause) {
-          if (cause instanceof Deno.errors.BadResource) return; // closed
+          if (cause instanceof Deno.errors.BadResource) return; // The listener was closed.
           if (cause instanceof Deno.errors.Interrupted) return;
-          await new Promise((resolve) => setTimeout(resolve, 50)); // out of file descriptors
+          await new Promise((resolve) => setTimeout(resolve, 50)); // Out of file descriptors.
           continue;
         }
         if (this.#limit?.admits() === false) {
-          // The socket's buffer is empty, so this write does not wait for the other side.
+          // The socket's send buffer is empty, so this write does not wait for the client.
           const { rejection } = this.#limit;
           if (rejection !== undefined) await accepted.write(rejection).catch(() => {});
           accepted.close();
@@ -91,7 +93,7 @@ export class DenoNetwork implements Network {
         try {
           onConnection(new DenoConnection(accepted));
         } catch {
-          accepted.close(); // the peer was gone before its options could be set
+          accepted.close(); // The peer disconnected before the socket options were set.
         }
       }
     };

@@ -1,10 +1,10 @@
-// Random over the platform's cryptographic source, and Digest over node:crypto's synchronous calls.
+// Implements `Random` with the runtime's generators, and `Digest` with `node:crypto`.
 
 import { createHash, createHmac, timingSafeEqual } from "node:crypto";
 import { assert } from "../../base/assert.ts";
 import type { Digest, Random } from "../ports.ts";
 
-/** Unpredictable randomness. */
+/** Unseeded randomness. Only `bytes` is cryptographically secure. */
 export class DenoRandom implements Random {
   float(): number {
     return Math.random();
@@ -20,7 +20,7 @@ export class DenoRandom implements Random {
   }
 }
 
-/** Hashes, synchronous. */
+/** Synchronous hash functions. */
 export class NodeDigest implements Digest {
   hmacSha256(key: Uint8Array, data: Uint8Array): Uint8Array<ArrayBuffer> {
     return new Uint8Array(createHmac("sha256", key).update(data).digest());

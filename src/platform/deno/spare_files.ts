@@ -1,34 +1,39 @@
-// The connection limit that all listeners share, and the file descriptors reserved for storage.
+// Reserves file descriptors for storage, and enforces the connection limit that all listeners
+// share.
 //
-// The limit is the process's own limit on descriptors, less a reserve. It is probed instead of
-// counted, because `Deno.serve` does not report its connections. The reserve is held open, and is
-// released when storage needs it or the HTTP server runs out. Until it is whole again, no listener
-// accepts a client.
+// The limit is the process's descriptor limit minus the reserve. It is probed instead of counted,
+// because `Deno.serve` does not report its connections. The reserved descriptors are held open, and
+// are released when storage needs them or the HTTP server runs out. No listener accepts a client
+// until the entire reserve has been reacquired.
 
-/** The reserve: segments, snapshots in transit, links to peers, and modules that load late. */
+/**
+ * Size of the reserve, for WAL segments, snapshot transfers, peer links and lazily loaded modules.
+ */
 const COUNT = 32;
 const RETRY_MS = 250;
-/** The descriptors beside the reserve that Redis clients leave to storage, peers and HTTP probes. */
+/**
+ * Descriptors outside the reserve that Redis clients must leave for storage, peers and HTTP probes.
+ */
 const CLIENT_HEADROOM = 16;
-/** The descriptors of the released reserve that peers leave to storage. */
+/** Descriptors of the released reserve that peers must leave for storage. */
 const PEER_HEADROOM = 16;
-/** The number of clients that one successful probe admits, which keeps accepting cheap. */
+/** Number of clients that one successful probe admits, which amortizes the cost of probing. */
 const CLIENTS_PER_PROBE = 16;
 
-/** Decides whether a listener may keep the connection that it has just accepted. */
+/** Admission check for a connection that a listener has just accepted. */
 export interface ConnectionLimit {
   admits(): boolean;
-  /** What a rejected connection is told, where the protocol allows it. */
+  /** Reply to send to a rejected connection, if the protocol has one. */
   readonly rejection?: Uint8Array;
 }
 
 export class SpareFiles {
-  /** Something that may be opened any number of times: a folder. */
+  /** Directory that is opened repeatedly to occupy descriptors. */
   readonly #path: string;
   #files: Deno.FsFile[] = [];
   #timer: ReturnType<typeof setTimeout> | undefined;
   #closed = false;
-  /** The number of clients that may be admitted before the next probe. */
+  /** Number of clients that may be admitted before the next probe. */
   #credit = 0;
 
   constructor(path: string) {
@@ -36,12 +41,12 @@ export class SpareFiles {
     this.#take();
   }
 
-  /** Whether they are kept back now: there is room for connections, too. */
+  /** Whether the reserve is currently held, which implies that connections may be accepted. */
   get areThere(): boolean {
     return this.#files.length > 0;
   }
 
-  /** Returns whether a client that was just accepted leaves enough descriptors. */
+  /** Returns whether enough descriptors remain to keep a newly accepted client. */
   admitsClient(): boolean {
     if (!this.areThere && !this.#closed) this.#take();
     if (!this.areThere) return false;
@@ -54,7 +59,9 @@ export class SpareFiles {
     return true;
   }
 
-  /** Returns the same for a peer, which may use a part of the reserve. */
+  /**
+   * Returns whether a newly accepted peer may stay connected. Peers may use part of the reserve.
+   */
   admitsPeer(): boolean {
     if (this.#countFree(PEER_HEADROOM) === PEER_HEADROOM) return true;
     return this.release();
@@ -66,7 +73,7 @@ export class SpareFiles {
     try {
       while (files.length < countMax) files.push(Deno.openSync(this.#path));
     } catch (cause) {
-      // Any other failure says nothing about descriptors, and must not lock everybody out.
+      // Other errors are unrelated to the descriptor limit and must not lock out all clients.
       if (!/too many open files/i.test(String(cause))) return countMax;
     } finally {
       for (const file of files) file.close();
@@ -84,7 +91,7 @@ export class SpareFiles {
     }
   }
 
-  /** Gives them up until there is room for all again; false if they were given up already. */
+  /** Releases the reserve until it can be reacquired. Returns false if it was already released. */
   release(): boolean {
     const held = this.#files;
     this.#files = [];

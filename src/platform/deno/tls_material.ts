@@ -1,17 +1,18 @@
-// Certificates and keys that servers can start on, and the taking over of new ones: what can't be used is refused
-// before a listener is given up for it, and listeners are replaced one change at a time.
+// Validation of TLS certificates and keys, and support for rotating them at run time. Unusable
+// files are rejected before any listener is closed, and listeners are replaced one rotation at a
+// time.
 
 import { X509Certificate } from "node:crypto";
 
-/** PEM texts. */
+/** Certificate, private key and optional CA in PEM format. */
 export interface TlsMaterial {
   readonly cert: string;
   readonly key: string;
-  /** The authorities to trust; needed for peer links. */
+  /** Trusted certificate authorities, required for TLS on peer links. */
   readonly ca?: string;
 }
 
-/** Certificates that may be replaced while the node runs. */
+/** Source of certificates that may be rotated while the node runs. */
 export interface TlsSource {
   readonly current: TlsMaterial;
   onChange(callback: (material: TlsMaterial) => void): void;
@@ -20,8 +21,9 @@ export interface TlsSource {
 const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
 
 /**
- * The texts of certificate, key and, for peer links, CA. Throws with the reason where no server could start on
- * them, as between the replacing of one file and of the next: only a listener knows all that a listener asks for.
+ * Validates the PEM contents of a certificate, a key and an optional CA. Throws if a server could
+ * not start with them, for example when only one of the files has been replaced so far. The check
+ * opens a temporary listener, because only a listener enforces all requirements.
  */
 export function usableTls([cert, key, ca]: readonly string[]): TlsMaterial {
   try {
@@ -47,15 +49,15 @@ function checkAuthorities(ca: string): void {
 }
 
 /**
- * Object identifiers as DER has them (RFC 5280 §4.2.1.12): the extension, and the value that allows the key to a
- * client.
+ * DER object identifiers (RFC 5280 §4.2.1.12) of the extended key usage extension, and of the
+ * usages that allow client authentication.
  */
 const EXTENDED_KEY_USAGE = "\x06\x03\x55\x1d\x25";
 const CLIENT_USES = ["\x06\x08\x2b\x06\x01\x05\x05\x07\x03\x02", "\x06\x04\x55\x1d\x25\x00"];
 
 /**
- * Whether the first certificate of `cert` may be used by servers only. Nodes open links to each other, as clients do:
- * with such a certificate each of them is refused.
+ * Returns whether the first certificate in `cert` is restricted to server authentication. Nodes
+ * also connect to each other as TLS clients, so peers would reject such a certificate.
  */
 export function isForServersOnly(cert: string): boolean {
   const [pem = ""] = cert.match(PEM_CERTIFICATE) ?? [];
@@ -63,7 +65,7 @@ export function isForServersOnly(cert: string): boolean {
   const extension = der.indexOf(EXTENDED_KEY_USAGE);
   if (extension < 0) return false;
   let at = extension + EXTENDED_KEY_USAGE.length;
-  // A boolean, where the extension is critical; then an octet string, whose length takes one byte up to 127.
+  // An optional `critical` boolean precedes an octet string, whose length takes one byte up to 127.
   if (der.charCodeAt(at) === 0x01) at += 3;
   const lengthBytes = der.charCodeAt(at + 1);
   if (der.charCodeAt(at) !== 0x04 || lengthBytes > 127) return false;
@@ -71,14 +73,17 @@ export function isForServersOnly(cert: string): boolean {
   return !CLIENT_USES.some((use) => uses.includes(use));
 }
 
-/** Those of `hosts`, names or addresses, that the first certificate of `cert` is not for: who dials them refuses it. */
+/**
+ * Returns the host names and IP addresses in `hosts` that the first certificate in `cert` does not
+ * cover. A client that connects to such a host rejects the certificate.
+ */
 export function hostsMissing(cert: string, hosts: readonly string[]): string[] {
   const [pem = ""] = cert.match(PEM_CERTIFICATE) ?? [];
   const names = new X509Certificate(pem).subjectAltName?.split(", ") ?? [];
   return [...new Set(hosts)].filter((host) => !names.some((name) => isFor(name, host)));
 }
 
-/** `name`: `DNS:*.example` or `IP Address:10.0.0.1`. */
+/** Returns whether a subject alternative name, such as `DNS:*.example`, matches `host`. */
 function isFor(name: string, host: string): boolean {
   const wanted = host.replace(/^\[|\]$/g, "").toLowerCase();
   const [, kind, value] = /^([^:]+):(.*)$/.exec(name.toLowerCase()) ?? [];
@@ -87,15 +92,16 @@ function isFor(name: string, host: string): boolean {
     value.startsWith("*.") && wanted.slice(wanted.indexOf(".")) === value.slice(1);
 }
 
-/** IPv6 addresses have several forms; a URL knows one of them. */
+/** Normalizes an IPv6 address with the URL parser. Other addresses are returned unchanged. */
 function canonicalIp(address: string): string {
   if (!address.includes(":")) return address;
   return URL.parse(`http://[${address}]/`)?.hostname ?? address;
 }
 
 /**
- * A function that runs `step`, never twice at the same time: called while it runs, it runs it once more afterwards,
- * however often it was called. Two that replace one listener would wait for its address for ever.
+ * Returns a function that runs `step` without overlap. Any number of calls during a run are
+ * coalesced into one further run. If two steps replaced a listener concurrently, one of them would
+ * wait for its address indefinitely.
  */
 export function oneAtATime(step: () => Promise<void>): () => Promise<void> {
   let wanted = false;

@@ -1,6 +1,7 @@
-// Network over TLS: for peer links with certificates on both sides, for clients with the node's own. node:tls, because
-// Deno.listenTls does not ask the other side for a certificate. Each new connection uses the certificates of that
-// moment.
+// Implements `Network` over TLS: mutual TLS for peer links, and server authentication for clients.
+//
+// It uses `node:tls`, because `Deno.listenTls` does not request client certificates. Each new
+// connection uses the current certificates.
 
 import { connect, createServer, type Server, type TLSSocket } from "node:tls";
 import type { Address, Connection, Listener, Log, Network } from "../ports.ts";
@@ -8,9 +9,12 @@ import { formatAddress, targetOf } from "./network.ts";
 import type { ConnectionLimit } from "./spare_files.ts";
 import { oneAtATime, type TlsSource } from "./tls_material.ts";
 
-/** Received bytes that may wait for a reader before the socket is paused. */
+/** Number of unread bytes above which the socket is paused for backpressure. */
 const UNREAD_BYTES_MAX = 256 * 1024;
-/** While the old server gives the address up, after certificates were replaced. */
+/**
+ * Interval between bind attempts while the old server releases its address after a certificate
+ * rotation.
+ */
 const REBIND_INTERVAL_MS = 5;
 
 class TlsConnection implements Connection {
@@ -72,7 +76,9 @@ class TlsConnection implements Connection {
   }
 }
 
-/** What a network is for. Peers must show a certificate of the CA. */
+/**
+ * Kind of connections that a network accepts. Peers must present a certificate signed by the CA.
+ */
 type TlsAudience = "peers" | "clients";
 
 export class TlsNetwork implements Network {
@@ -107,7 +113,7 @@ export class TlsNetwork implements Network {
     let closed = false;
     this.#source.onChange(oneAtATime(async () => {
       if (closed) return;
-      // Connections that are there go on; the address is free for a moment only.
+      // Existing connections stay open. The address is unbound only briefly.
       server.close();
       for (;;) {
         try {
@@ -140,7 +146,8 @@ export class TlsNetwork implements Network {
       ? { cert, key }
       : { cert, key, ca, requestCert: true, rejectUnauthorized: true };
     const server = createServer(options, (socket) => onConnection(new TlsConnection(socket)));
-    // Before the handshake: a connection that never completes it holds a descriptor, too.
+    // The limit is checked before the handshake, because a stalled handshake also holds a
+    // descriptor.
     server.on("connection", (socket) => {
       if (this.#limit?.admits() === false) socket.destroy();
     });
@@ -153,7 +160,7 @@ export class TlsNetwork implements Network {
       });
     });
     return new Promise((resolve, reject) => {
-      // Not only now: without a listener, a connection that can't be accepted later would end the process.
+      // The handler stays registered: without it, a later accept error would crash the process.
       server.on("error", (cause: Error) => {
         reject(new Error(`Cannot listen on ${hostname}:${port}: ${cause.message}`, { cause }));
       });
@@ -182,7 +189,10 @@ export class TlsNetwork implements Network {
   }
 }
 
-/** Addresses are no names for SNI (RFC 6066 §3); they are checked against the certificate all the same. */
+/**
+ * Returns the SNI name for a host, or undefined for an IP address (RFC 6066 §3). An IP address is
+ * still verified against the certificate.
+ */
 function nameOf(hostname: string): string | undefined {
   return /^[\d.]+$|:/.test(hostname) ? undefined : hostname;
 }

@@ -1,9 +1,10 @@
-// Has the C library give freed memory back to the system. Deno has no call for that, but asks for it when a worker ends
-// (on Linux).
+// Makes the C allocator return freed memory to the operating system. Deno has no API for this, but
+// on Linux it trims the heap whenever a worker exits.
 
-/** Blocks while the worker begins, for 10 to 50 ms. */
+/** Starts a worker that exits immediately. This blocks the event loop for 10 to 50 ms. */
 export function trimMemory(): void {
   const worker = new Worker("data:text/javascript,close()", { type: "module" });
-  // Without a worker the memory stays where it is. An error that is not dealt with would end the process.
+  // If the worker fails, the memory is simply not trimmed. An unhandled error would crash the
+  // process.
   worker.onerror = (event) => event.preventDefault();
 }

@@ -1,26 +1,26 @@
-// Tells systemd that the event loop turns: by datagrams to its socket, as sd_notify(3) has them. A process that falls
-// silent is ended and started again. Needs --unstable-net.
+// Client for the systemd watchdog (`sd_notify(3)`). It sends keep-alive datagrams from the event
+// loop, so that systemd restarts a process that hangs. It needs `--unstable-net`.
 
 import type { Log } from "../ports.ts";
 
-/** Silence after which the process is ended. */
+/** Time without a keep-alive after which systemd kills the process. */
 const STANDSTILL_MS = 10_000;
-/** Two signs may be late or lost. */
+/** Number of keep-alives per watchdog timeout, so that a late or lost datagram is tolerated. */
 const SIGNS = 3;
 
 /**
- * Begins to send signs to the socket at `path`, from one of its own in `folder`. Returns a function that ends them.
- * Throws if there can be no such socket.
+ * Starts sending keep-alives to the socket at `path`, from a socket that it creates in `folder`.
+ * Returns a function that stops them. Throws if the socket cannot be created.
  */
 export function tellSupervisor(path: string, folder: string, log: Log): () => void {
   const own = `${folder}/watchdog.socket`;
   try {
-    Deno.removeSync(own); // of an earlier life
+    Deno.removeSync(own); // Left behind by a previous process.
   } catch {
-    // There is none.
+    // The socket file does not exist.
   }
   const socket = Deno.listenDatagram({ transport: "unixpacket", path: own });
-  // The first one sets the time, so that a start may take longer.
+  // The first datagram sets the timeout, so that startup may take longer than the timeout.
   let sign = `WATCHDOG_USEC=${STANDSTILL_MS * 1000}\nWATCHDOG=1`;
   let isHeard = true;
   const send = async () => {

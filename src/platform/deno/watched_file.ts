@@ -1,16 +1,19 @@
-// A file's content as it is now: read again when the file changes, so that tokens and certificates are
-// rotated without a restart. What can't be used is told once and the last good content stays.
+// Reloads files when they change, by polling, so that tokens and certificates can be rotated
+// without a restart. Invalid content is reported once, and the last valid content stays in effect.
 
 interface WatchedFile<T> {
-  /** The last content that could be used. */
+  /** Most recent valid content. */
   readonly current: T;
-  /** Calls back after each change that could be used. */
+  /** Registers a callback for each valid change. */
   onChange(callback: (value: T) => void): void;
 }
 
 const LOOK_INTERVAL_MS = 1000;
 
-/** Reads `paths` now, and again whenever one of them changes. Throws what `parse` throws now, never later. */
+/**
+ * Reads and parses `paths` now and after every change. An error in the first read is thrown. Later
+ * errors are passed to `onUnusable`.
+ */
 export function watchFiles<T>(
   paths: readonly string[],
   parse: (texts: readonly string[]) => T,

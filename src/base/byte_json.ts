@@ -61,7 +61,7 @@ export function parseByteJson(document: string): { value: unknown; bytesOf: Quot
   // Without non-ASCII escapes, `JSON.parse` passes the bytes of each string through unchanged.
   if (!WIDE_ESCAPE.test(document)) return { value: JSON.parse(document), bytesOf: asIs };
   const text = utf8TextOrUndefined(bytesFromLatin1(document));
-  if (text === undefined) throw new SyntaxError("the document is not UTF-8");
+  if (text === undefined) throw new SyntaxError("Cannot parse JSON: it is not valid UTF-8");
   return { value: JSON.parse(text), bytesOf: bytesOfText };
 }
 
@@ -69,19 +69,19 @@ export function parseByteJson(document: string): { value: unknown; bytesOf: Quot
 
 export function listOf(value: unknown): readonly unknown[] {
   if (Array.isArray(value)) return value;
-  throw new TypeError("no list");
+  throw new TypeError("expected a JSON array");
 }
 
 export function membersOf(value: unknown): Readonly<Record<string, unknown>> {
   if (typeof value === "object" && value !== null && !Array.isArray(value)) {
     return value as Record<string, unknown>;
   }
-  throw new TypeError("no object");
+  throw new TypeError("expected a JSON object");
 }
 
 /** Returns the bytes of a JSON string. Also accepts a number, which handwritten JSON often has. */
 export function textOf(value: unknown, bytesOf: Quote): string {
   if (typeof value === "string") return bytesOf(value);
   if (typeof value === "number") return String(value);
-  throw new TypeError("no text");
+  throw new TypeError("expected a JSON string or number");
 }

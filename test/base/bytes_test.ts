@@ -9,7 +9,7 @@ import {
   utf8TextOrUndefined,
 } from "../../src/base/bytes.ts";
 
-Deno.test("copyWords copies ranges of any length, and nothing beside them", () => {
+Deno.test("copyWords() copies ranges of any length and leaves adjacent bytes unchanged", () => {
   const from = Uint8Array.from({ length: 400 }, (_, i) => i * 31 + 1);
   for (let length = 0; length < 300; length++) {
     const into = new Uint8Array(400).fill(0xee);
@@ -21,7 +21,7 @@ Deno.test("copyWords copies ranges of any length, and nothing beside them", () =
   }
 });
 
-Deno.test("bytes of any kind and length come back from their text", () => {
+Deno.test("bytes of any value and length round-trip through latin1", () => {
   for (const length of [0, 1, 63, 64, 65, 511, 512, 513, 5000]) {
     for (const [first, last] of [[0, 127], [0, 255], [128, 255]]) {
       const bytes = Uint8Array.from({ length }, (_, i) => i < 70 ? first + i % 50 : last - i % 100);
@@ -30,7 +30,7 @@ Deno.test("bytes of any kind and length come back from their text", () => {
   }
 });
 
-Deno.test("UTF-8 is read as it is, byte order marks included, and anything else is refused", () => {
+Deno.test("utf8TextOrUndefined() preserves byte order marks and rejects invalid UTF-8", () => {
   for (const text of ["", "a\u0000\u007f", "\ufeffé漢😀", "é".repeat(5000)]) {
     assertEquals(utf8TextOrUndefined(utf8Bytes(text)), text);
   }

@@ -21,7 +21,7 @@ Deno.test("parseExactJson() keeps every digit that a double would lose", () => {
   for (const text of plain) assertEquals(again(text), JSON.stringify(JSON.parse(text)), text);
 });
 
-Deno.test("parseExactJson() is JSON.parse() for everything else", () => {
+Deno.test("parseExactJson() matches JSON.parse() on all other input", () => {
   fc.assert(fc.property(fc.jsonValue(), fc.boolean(), (value, scanned) => {
     // A string of 16 digits forces the slow path, which checks every number.
     const text = JSON.stringify(scanned ? [value, "1234567890123456"] : value);

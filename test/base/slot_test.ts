@@ -17,7 +17,7 @@ Deno.test("slotOf() agrees with CLUSTER KEYSLOT", () => {
   assertEquals(slotOf("bar{hash_tag}"), 2515);
 });
 
-Deno.test("hashTag() is the first complete tag, unless that is empty", () => {
+Deno.test("hashTag() returns the first complete tag, unless that tag is empty", () => {
   assertEquals(hashTag("{user1000}.following"), "user1000");
   assertEquals(hashTag("foo{}{bar}"), undefined);
   assertEquals(hashTag("foo{{bar}}zap"), "{bar");
@@ -28,7 +28,7 @@ Deno.test("hashTag() is the first complete tag, unless that is empty", () => {
   assertEquals(slotOf("foo{}{bar}"), crc16("foo{}{bar}") % 16384);
 });
 
-Deno.test("slotOf() counts bytes above 127", () => {
+Deno.test("slotOf() hashes all eight bits of each byte", () => {
   assertEquals(slotOf("\xff\x80"), crc16("\xff\x80") % 16384);
   assertEquals(crc16("\xff") === crc16("\x7f"), false);
 });

@@ -53,6 +53,6 @@ Deno.test("a node out of file descriptors rejects new connections, serves existi
     const text = await log;
     Deno.removeSync(dir, { recursive: true });
     assertEquals(code, 0, text);
-    assert(text.includes("no connection can be accepted"), text);
+    assert(text.includes("failed to accept a connection"), text);
   }
 });

@@ -18,7 +18,7 @@ function withDisk(
 }
 
 Deno.test(
-  "DenoDisk reads back what was written at an offset, blocking and not",
+  "DenoDisk reads back data written at an offset, synchronously and asynchronously",
   withDisk(async (disk) => {
     const file = disk.open("a", { create: true });
     file.writeSync(new Uint8Array([1, 2, 3]), 4);
@@ -37,7 +37,7 @@ Deno.test(
 );
 
 Deno.test(
-  "DenoDisk names what went wrong",
+  "DenoDisk reports the cause of a failure as an error code",
   withDisk((disk) => {
     const code = (call: () => unknown) => assertThrows(call, DiskError).code;
     assertEquals(code(() => disk.open("absent")), "not-found");
@@ -50,7 +50,7 @@ Deno.test(
 );
 
 Deno.test(
-  "DenoDisk.lock() refuses a second user of the directory",
+  "DenoDisk.lock() fails if the directory is already locked",
   withDisk((disk, root) => {
     disk.lock();
     const error = assertThrows(() => new DenoDisk(root).lock(), DiskError);
@@ -59,7 +59,7 @@ Deno.test(
 );
 
 Deno.test(
-  "DenoDisk.lock() is freed when its process dies",
+  "DenoDisk.lock() succeeds after the process that held the lock is killed",
   withDisk(async (disk, root) => {
     const module = new URL("../../src/platform/deno/mod.ts", import.meta.url).href;
     const holder = new Deno.Command(Deno.execPath(), {
@@ -96,7 +96,7 @@ Deno.test({
 });
 
 Deno.test(
-  "DenoFile writes while a sync is in flight, neither disturbing the other's place",
+  "DenoFile writes at the right offset while a sync and a read are in flight",
   withDisk(async (disk) => {
     const file = disk.open("a", { create: true });
     file.writeSync(new Uint8Array([1, 1, 1, 1]), 0);
@@ -112,7 +112,7 @@ Deno.test(
 );
 
 Deno.test(
-  "DenoDisk.rename() replaces and list() sorts",
+  "DenoDisk.rename() replaces its target, and list() returns sorted names",
   withDisk((disk) => {
     disk.mkdir("d/e");
     for (const name of ["d/b", "d/a"]) disk.open(name, { create: true }).close();

@@ -14,7 +14,7 @@ async function readAll(connection: Connection): Promise<number> {
   }
 }
 
-Deno.test("parseAddress() takes host:port and bracketed IPv6, nothing else", () => {
+Deno.test("parseAddress() accepts only host:port and bracketed IPv6 addresses", () => {
   assertEquals(parseAddress("a.b:80"), { hostname: "a.b", port: 80 });
   assertEquals(parseAddress("[::1]:7001"), { hostname: "::1", port: 7001 });
   for (const bad of ["", "a", "a:", ":1", "a:70000", "::1:80", "a:b:1"]) {
@@ -22,7 +22,7 @@ Deno.test("parseAddress() takes host:port and bracketed IPv6, nothing else", () 
   }
 });
 
-Deno.test("DenoNetwork carries a stream larger than any socket buffer, whole", async () => {
+Deno.test("DenoNetwork delivers a complete stream that is larger than the socket buffers", async () => {
   const network = new DenoNetwork();
   const accepted = Promise.withResolvers<Connection>();
   const listener = await network.listen("127.0.0.1:0", accepted.resolve);
@@ -37,7 +37,7 @@ Deno.test("DenoNetwork carries a stream larger than any socket buffer, whole", a
   listener.close();
 });
 
-Deno.test("DenoNetwork names the address that can't be bound or reached", async () => {
+Deno.test("DenoNetwork errors name the address that cannot be bound or reached", async () => {
   const network = new DenoNetwork();
   const listener = await network.listen("127.0.0.1:0", () => {});
   const taken = await assertRejects(() => network.listen(listener.address, () => {}), Error);
@@ -47,7 +47,7 @@ Deno.test("DenoNetwork names the address that can't be bound or reached", async 
   assertStringIncludes(gone.message, listener.address);
 });
 
-Deno.test("DenoHttpServer.shutdown() answers requests that have arrived, though none of it was read", async () => {
+Deno.test("DenoHttpServer.shutdown() serves requests that have arrived but were not read yet", async () => {
   const server = await new DenoHttpServer().listen("127.0.0.1:0", () => new Response("done"));
   const [hostname, port] = server.address.split(":");
   const connections = await Promise.all(
@@ -64,7 +64,7 @@ Deno.test("DenoHttpServer.shutdown() answers requests that have arrived, though 
   await stopped;
 });
 
-Deno.test("DenoHttpServer.shutdown() ends within its grace though an event stream is open", async () => {
+Deno.test("DenoHttpServer.shutdown() returns after its grace period while an event stream is open", async () => {
   const server = await new DenoHttpServer().listen("127.0.0.1:0", () => {
     const body = new ReadableStream<Uint8Array>({
       start: (controller) => controller.enqueue(new Uint8Array([1])),
@@ -79,7 +79,7 @@ Deno.test("DenoHttpServer.shutdown() ends within its grace though an event strea
   await reader.cancel();
 });
 
-Deno.test("DenoHttpServer hides what a handler throws", async () => {
+Deno.test("DenoHttpServer does not reveal a handler's exception to the client", async () => {
   const server = await new DenoHttpServer().listen("127.0.0.1:0", () => {
     throw new Error("secret");
   });

@@ -3,7 +3,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { DenoLog } from "../../src/platform/deno/log.ts";
 
-Deno.test("a log line escapes every control character and still parses to the same text", () => {
+Deno.test("a log line escapes every control character and parses back to the same string", () => {
   const lines: string[] = [];
   const text = "a\x1b[2J\x7f\x9b31m\x85\u2028\u202e\nb";
   new DenoLog("info", {}, (line) => lines.push(line)).with({ by: text }).log("warn", "m", { text });

@@ -67,7 +67,7 @@ function isFree(port: number): boolean {
 }
 
 Deno.test({
-  name: "usableTls() refuses what no listener could start on, with the reason",
+  name: "usableTls() rejects certificates that a listener cannot use, and reports the reason",
   ignore: lacks("openssl"),
   async fn() {
     const [one, other] = [await selfSigned(), await selfSigned()];
@@ -82,8 +82,8 @@ Deno.test({
         [[one.cert, half(one.key)], "certificate and key"],
         [["", one.key], "certificate and key"],
         [[one.cert, ""], "certificate and key"],
-        [[one.cert, one.key, ""], "the CA: it holds no certificate"],
-        [[one.cert, one.key, half(one.ca!)], "the CA: it holds no certificate"],
+        [[one.cert, one.key, ""], "the CA: it contains no certificate"],
+        [[one.cert, one.key, half(one.ca!)], "the CA: it contains no certificate"],
         [[one.cert, one.key, one.ca! + other.ca!.replace("MII", "AAA")], "certificate 2"],
       ] as const
     ) {
@@ -93,7 +93,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "listeners change over to the last of several certificates, and give their address up",
+  name: "listeners switch to the latest of several certificates and release their address on close",
   ignore: lacks("openssl"),
   async fn() {
     const [first, second, third] = [await selfSigned(), await selfSigned(), await selfSigned()];
@@ -118,7 +118,7 @@ Deno.test({
     await http.shutdown(0);
     for (const { address } of [links, http]) {
       const port = Number(address.split(":")[1]);
-      await reached(() => Promise.resolve(assert(isFree(port), `${address} is still taken`)));
+      await reached(() => Promise.resolve(assert(isFree(port), `${address} is still bound`)));
     }
   },
   // Deno's server closes its connections asynchronously, after the test has finished.
@@ -126,7 +126,7 @@ Deno.test({
   sanitizeResources: false,
 });
 
-Deno.test("oneAtATime() runs its step once more for any number of calls meanwhile, never two at once", async () => {
+Deno.test("oneAtATime() coalesces calls during a run into one further run, and never overlaps runs", async () => {
   let runs = 0;
   let running = 0;
   const gates: (() => void)[] = [];
@@ -152,7 +152,7 @@ Deno.test("oneAtATime() runs its step once more for any number of calls meanwhil
 });
 
 Deno.test({
-  name: "an early refusal reaches a client of HTTP/2 that is still sending",
+  name: "an early error response reaches an HTTP/2 client that is still sending its body",
   ignore: lacks("openssl"),
   async fn() {
     const current = await selfSigned();
@@ -171,7 +171,7 @@ Deno.test({
     });
     const response = await fetch(`https://${server.address}/`, { method: "PUT", body, client });
     assertEquals([response.status, await response.text()], [413, "too large"]);
-    assertEquals(sent, 401, "the answer came before the body's end");
+    assertEquals(sent, 401, "the response must follow the end of the request body");
     await server.shutdown(100);
   },
 });

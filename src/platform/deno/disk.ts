@@ -178,7 +178,7 @@ export class DenoDisk implements Disk {
 
   #resolve(path: string): string {
     if (path.split("/").includes("..")) {
-      throw new DiskError("other", `Cannot leave the data directory: got ${path}`);
+      throw new DiskError("other", `Cannot access ${path}: the path leaves the data directory`);
     }
     return path === "" ? this.#root : `${this.#root}/${path}`;
   }

@@ -127,12 +127,12 @@ export class DenoHttpServer implements HttpServer {
     const refused = async (from: Server, cause: unknown) => {
       if (stopping || from !== server) return;
       this.#spare?.release();
-      this.#log?.log("error", "no connection can be accepted: new ones are refused for now", {
+      this.#log?.log("error", "failed to accept a connection; pausing the HTTP listener", {
         error: String(cause),
       });
       await new Promise((resolve) => setTimeout(resolve, REFUSED_PAUSE_MS));
       await rebind(() => this.#spare?.areThere ?? true, REFUSED_PAUSE_MS);
-      if (!stopping) this.#log?.log("info", "connections are accepted again");
+      if (!stopping) this.#log?.log("info", "HTTP listener is accepting connections again");
     };
     try {
       server = serve(target.port);

@@ -21,7 +21,7 @@ export function formatAddress({ hostname, port }: { hostname: string; port: numb
 /** Works like {@linkcode parseAddress}, but throws if the address is malformed. */
 export function targetOf(address: Address): { hostname: string; port: number } {
   const result = parseAddress(address);
-  if (result === undefined) throw new Error(`Cannot use address "${address}": not host:port`);
+  if (result === undefined) throw new Error(`Cannot use address "${address}": expected host:port`);
   return result;
 }
 
@@ -116,7 +116,7 @@ export class DenoNetwork implements Network {
       return new DenoConnection(await Deno.connect({ ...targetOf(address), signal }));
     } catch (cause) {
       const reason = signal.aborted
-        ? `no answer within ${timeoutMs} ms`
+        ? `no response within ${timeoutMs} ms`
         : cause instanceof Error
         ? cause.message
         : String(cause);

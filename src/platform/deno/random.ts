@@ -11,7 +11,10 @@ export class DenoRandom implements Random {
   }
 
   int(bound: number): number {
-    assert(Number.isInteger(bound) && bound >= 1 && bound <= 2 ** 32, "the bound is in range");
+    assert(
+      Number.isInteger(bound) && bound >= 1 && bound <= 2 ** 32,
+      "the bound must be an integer in 1..2^32",
+    );
     return Math.floor(Math.random() * bound);
   }
 

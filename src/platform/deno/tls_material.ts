@@ -38,12 +38,12 @@ export function usableTls([cert, key, ca]: readonly string[]): TlsMaterial {
 
 function checkAuthorities(ca: string): void {
   const certificates = ca.match(PEM_CERTIFICATE) ?? [];
-  if (certificates.length === 0) throw new Error("Cannot use the CA: it holds no certificate");
+  if (certificates.length === 0) throw new Error("Cannot use the CA: it contains no certificate");
   for (const [i, pem] of certificates.entries()) {
     try {
       new X509Certificate(pem);
     } catch (cause) {
-      throw new Error(`Cannot use the CA: its certificate ${i + 1} can't be read`, { cause });
+      throw new Error(`Cannot use the CA: certificate ${i + 1} is malformed`, { cause });
     }
   }
 }

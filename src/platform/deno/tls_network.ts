@@ -177,7 +177,7 @@ export class TlsNetwork implements Network {
         socket.destroy();
         reject(new Error(`Cannot reach ${address}: ${reason}`, { cause }));
       };
-      const timer = setTimeout(() => fail(`no answer within ${timeoutMs} ms`), timeoutMs);
+      const timer = setTimeout(() => fail(`no response within ${timeoutMs} ms`), timeoutMs);
       const socket = connect({ host: hostname, port, cert, key, ca, servername: nameOf(hostname) });
       socket.once("error", (error: Error) => fail(error.message, error));
       socket.once("secureConnect", () => {

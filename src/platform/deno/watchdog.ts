@@ -29,7 +29,9 @@ export function tellSupervisor(path: string, folder: string, log: Log): () => vo
       sign = "WATCHDOG=1";
       isHeard = true;
     } catch (error) {
-      if (isHeard) log.log("warn", "the supervisor can't be told", { path, error: String(error) });
+      if (isHeard) {
+        log.log("warn", "failed to notify systemd watchdog", { path, error: String(error) });
+      }
       isHeard = false;
     }
   };

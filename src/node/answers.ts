@@ -1,28 +1,40 @@
-// Long answers of a node, by whatever door they leave: what is read for them waits in memory until their clients have
-// taken it. Owns how much that may be, for each client and together, and ends answers that nobody reads. Makes no answer:
-// each is given as an iterator, which is asked for a chunk when the client has room for one.
+// Memory budget and backpressure for large responses, shared by all frontends. The data of a
+// response stays in memory until the client has read it, so this module limits that memory per
+// client and per node, and aborts responses that nobody reads. Callers supply each response as an
+// iterator, which is advanced only when the client can accept another chunk.
 
 import { utf8Bytes } from "../base/bytes.ts";
 import { ANSWER_STALLED_MS_MAX, ANSWER_YIELDS_MS, ANSWERS_WAITING_MAX } from "../base/limits.ts";
 import type { Clock, TimerHandle } from "../platform/ports.ts";
 
-/** Who waits for an answer. */
+/** The client that is waiting for a response. */
 export interface Client {
-  /** What it may hold is counted under this name: its token's, or its address. */
+  /**
+   * Name that the client's memory is counted under: the name of its bearer token, or its address.
+   */
   readonly name: string;
-  /** It has broken off: nothing more is begun for it. May lag behind by one look. */
+  /**
+   * Whether the client has disconnected, in which case no new work starts for it. The value can lag
+   * by one check.
+   */
   readonly hasGone: boolean;
-  /** Aborts when it has broken off. May abort after its answer, too. */
+  /**
+   * Signal that aborts when the client disconnects. It may also abort after the response is
+   * complete.
+   */
   readonly signal: AbortSignal;
 }
 
-/** Texts are sent as UTF-8. */
+/** Part of a response body. Strings are sent as UTF-8. */
 export type Chunk = Uint8Array<ArrayBuffer> | string;
 
-/** An answer's chunks; the last one is what the iterator returns, so that an answer of one chunk is known as such. */
+/**
+ * The chunks of a response. The last chunk is the iterator's return value, so a single-chunk
+ * response can be sent without a stream.
+ */
 export type Chunks = AsyncIterator<Chunk, Chunk | void> | Iterator<Chunk, Chunk | void>;
 
-/** Part of all room that one client may have: the others always find some. */
+/** Fraction of the budget that one client may use, so that it cannot starve the others. */
 const CLIENT_SHARE = 0.5;
 const SWEEP_MS = 1_000;
 
@@ -38,12 +50,15 @@ export class Answers {
   readonly #sizeBytesMax: number;
   #sizeBytes = 0;
   readonly #byClient = new Map<string, number>();
-  /** First come, first served, but for clients that have their share. */
+  /** Requests that wait for memory, in FIFO order. A client that has used its share is skipped. */
   readonly #waiting = new Set<Waiting>();
-  /** Streams whose last chunk has not been taken, the oldest first. */
+  /** Streams whose most recent chunk is still unread, oldest first. */
   readonly #unread = new Set<LongAnswer>();
   #sweep: TimerHandle | undefined;
-  /** The answer that makes chunks in this turn of the event loop, and those that do in the next ones. */
+  /**
+   * The response that may produce chunks in this turn of the event loop. `#turns` queues the
+   * others.
+   */
   #turnOf: LongAnswer | undefined;
   #turnEnd: TimerHandle | undefined;
   readonly #turns: { readonly answer: LongAnswer; readonly go: () => void }[] = [];
@@ -53,21 +68,22 @@ export class Answers {
     this.#sizeBytesMax = sizeBytesMax;
   }
 
-  /** What answers hold, or may hold when they are made. */
+  /** Bytes that responses currently hold or have reserved. */
   get sizeBytes(): number {
     return this.#sizeBytes;
   }
 
   /**
-   * An answer that holds up to `wantedBytes` while it is made. Waits for room if need be; undefined if there is none in
-   * time. The caller ends it, or has it streamed.
+   * Reserves up to `wantedBytes` for a new response, waiting for memory if necessary. Resolves with
+   * undefined if the wait times out, the queue is full or the client disconnects. The caller must
+   * end or stream the response.
    */
   begin(
     client: Client,
     wantedBytes: number,
     timeoutMs: number,
   ): LongAnswer | Promise<LongAnswer | undefined> {
-    // A node with little memory gives the longest ones all that a client may have.
+    // On a node with little memory, the largest responses reserve a client's entire share.
     const sizeBytes = Math.min(wantedBytes, CLIENT_SHARE * this.#sizeBytesMax);
     if (this.#hasRoom(client, sizeBytes) || this.#makeRoom(client, sizeBytes)) {
       return this.#admit(client, sizeBytes);
@@ -88,7 +104,7 @@ export class Answers {
     });
   }
 
-  /** An answer that begins at once, and tells by itself what it holds. */
+  /** Starts a response without a reservation. The caller reports its size with `hold`. */
   open(client: Client): LongAnswer {
     return this.#admit(client, 0);
   }
@@ -99,7 +115,10 @@ export class Answers {
       this.#sizeBytes + sizeBytes <= this.#sizeBytesMax;
   }
 
-  /** Ends answers that nobody reads, before their time if need be. */
+  /**
+   * Aborts responses that have been unread for `ANSWER_YIELDS_MS` until `sizeBytes` fit. Returns
+   * whether they fit.
+   */
   #makeRoom(client: Client, sizeBytes: number): boolean {
     for (const answer of this.#unread) {
       if (this.#clock.monotonicMs() - answer.unreadSinceMs < ANSWER_YIELDS_MS) return false;
@@ -139,8 +158,8 @@ export class Answers {
   }
 
   /**
-   * Resolves when an answer may make a chunk. One answer does in each turn of the event loop: else all that waits for the
-   * loop would wait for a chunk of each of them.
+   * Waits until `answer` may produce a chunk. Only one response does so per turn of the event loop;
+   * otherwise all other work would wait for one chunk from every response.
    */
   #turn(answer: LongAnswer): Promise<void> | undefined {
     if (this.#turnOf === answer) return undefined;
@@ -177,18 +196,18 @@ export class Answers {
   }
 }
 
-/** What an answer tells the node's. */
+/** Callbacks from a response to the budget. */
 interface Keeper {
   turn(answer: LongAnswer): Promise<void> | undefined;
   count(client: string, change: number): void;
-  /** Its client has asked for more. */
+  /** Records that the client has requested more data. */
   read(answer: LongAnswer): void;
   over(answer: LongAnswer): void;
-  /** A chunk went out, and the client has not asked for the next one. */
+  /** Records that a chunk was sent and the client has not yet requested the next. */
   unread(answer: LongAnswer): void;
 }
 
-/** One answer under way, and the room it has. */
+/** One response in flight, with its memory reservation. */
 export class LongAnswer {
   readonly #client: string;
   readonly #keeper: Keeper;
@@ -204,19 +223,19 @@ export class LongAnswer {
     this.#keeper = keeper;
   }
 
-  /** Aborts when nothing more is wanted. */
+  /** Signal that aborts when no more chunks are needed. */
   get signal(): AbortSignal {
     this.#ending ??= new AbortController();
     if (this.#isOver) this.#ending.abort();
     return this.#ending.signal;
   }
 
-  /** It holds no more than this from now on. */
+  /** Lowers the reservation to `sizeBytes` if it is larger. */
   shrink(sizeBytes: number): void {
     if (sizeBytes < this.#sizeBytes) this.hold(sizeBytes);
   }
 
-  /** It holds this now, whether there is room or not. */
+  /** Sets the reservation to `sizeBytes`, even if that exceeds the budget. */
   hold(sizeBytes: number): void {
     if (this.#isOver || sizeBytes === this.#sizeBytes) return;
     const change = sizeBytes - this.#sizeBytes;
@@ -224,7 +243,7 @@ export class LongAnswer {
     this.#keeper.count(this.#client, change);
   }
 
-  /** Nothing of it is left here. Idempotent. */
+  /** Ends the response and releases its reservation. Idempotent. */
   end(): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -233,18 +252,21 @@ export class LongAnswer {
     this.#ending?.abort();
   }
 
-  /** No more is made of an answer without an end of its own; its stream closes. */
+  /** Signals the producer of an endless response to stop, so that its stream closes cleanly. */
   finish(): void {
     this.#ending?.abort();
   }
 
-  /** Ends it early; the client sees a broken answer. */
+  /** Aborts the response. The client sees a truncated stream. */
   cut(): void {
     if (!this.#isOver) this.#controller?.error(new Error("the client does not read its answer"));
     this.end();
   }
 
-  /** The body of a response: whole if it has one chunk, else a stream. Rejects with what the first chunk throws. */
+  /**
+   * Returns the response body: the chunk itself if there is only one, otherwise a stream. Rejects
+   * if producing the first chunk throws.
+   */
   async body(chunks: Chunks): Promise<Chunk | ReadableStream<Uint8Array>> {
     try {
       await this.#keeper.turn(this);
@@ -258,7 +280,10 @@ export class LongAnswer {
     }
   }
 
-  /** A body whose chunks are made as the client reads them; in turns with other answers, unless they cost nothing. */
+  /**
+   * Returns a stream that produces chunks as the client reads them. It takes turns with other
+   * responses unless `inTurns` is false, which suits chunks that are cheap to produce.
+   */
   stream(chunks: Chunks, first?: Chunk, inTurns = true): ReadableStream<Uint8Array> {
     let made = first;
     const next = async (controller: ReadableStreamDefaultController<Uint8Array>) => {

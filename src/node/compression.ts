@@ -1,5 +1,6 @@
-// Compresses long values once, before they are proposed, if that saves enough. They stay compressed in logs, memory,
-// snapshots and on links (RULES 24).
+// Compresses large values with zstd once, before they are proposed, if that saves enough space.
+// They then stay compressed in the WAL, in memory, in snapshots and between nodes (invariant:
+// compression-is-transparent).
 
 import { constants, crc32, zstdCompressSync } from "node:zlib";
 import { assert } from "../base/assert.ts";
@@ -7,15 +8,18 @@ import type { Change } from "./api_types.ts";
 import type { Command, CommandValue } from "../store/mod.ts";
 
 export interface CompressionOptions {
-  /** Values shorter than this stay plain. */
+  /** Minimum size of a value that is compressed. */
   readonly thresholdBytes: number;
-  /** zstd's, 1 to 19. */
+  /** The zstd compression level, from 1 to 19. */
   readonly level: number;
 }
 
-/** A compressed value must be shorter by at least this share, to be worth unpacking at each read. */
+/** Minimum fraction that compression must save to justify decompressing on every read. */
 const GAIN_MIN = 1 / 8;
-/** Of longer values a piece is tried first: most of them, such as images, are compressed already. */
+/**
+ * Size above which a sample is compressed first. Most such values, images for example, are already
+ * compressed.
+ */
 const SAMPLED_FROM_BYTES = 64 * 1024;
 const SAMPLE_BYTES = 8 * 1024;
 
@@ -29,7 +33,7 @@ export class Compressor {
     this.#params = { [constants.ZSTD_c_compressionLevel]: level };
   }
 
-  /** The command, with those of its values compressed that get enough shorter. */
+  /** Returns the command with each value compressed if that saves enough space. */
   pack(command: Command): Command {
     switch (command.kind) {
       case "put":
@@ -48,14 +52,14 @@ export class Compressor {
     }
   }
 
-  /** `pack` for a change of one key. */
+  /** Does the same as `pack` for a single-key write. */
   packChange(command: Change["command"]): Change["command"] {
     if (command.kind !== "put") return command;
     const value = this.value(command.value);
     return value === command.value ? command : { ...command, value };
   }
 
-  /** The value, compressed if that saves enough. */
+  /** Returns the value compressed if that saves enough space, and otherwise unchanged. */
   value(value: CommandValue): CommandValue {
     if (!(value instanceof Uint8Array) || value.length < this.#thresholdBytes) return value;
     if (value.length > SAMPLED_FROM_BYTES) {

@@ -1,82 +1,100 @@
-// What a node is started with. Values only; main.ts reads them from flags, tests write them down.
+// Configuration of a node. `main.ts` builds it from command-line flags, and tests build it
+// directly.
 
 import { NEWEST_LEVEL } from "../base/levels.ts";
 import type { CompressionOptions } from "./compression.ts";
 import type { Address } from "../platform/ports.ts";
 import type { ProtocolVersions } from "../transport/mod.ts";
 
-// Addresses and labels are checked as the genesis record and the map check them.
+// Flags are validated with the same rules as the genesis record and the cluster map.
 export { isAddress, isLabel } from "../partition/mod.ts";
 
-/** One of the first nodes, by the name it will bear. */
+/** An initial node of a new cluster. */
 interface InitialNode {
   readonly name: string;
   readonly peer: Address;
 }
 
-/** The ports of the door for clients of Redis. */
+/** Addresses of the Redis frontend. */
 interface RedisPorts {
-  /** Serves every key, as HTTP does. */
+  /** Listening address that serves every key, forwarding requests as the HTTP frontend does. */
   readonly plain: Address;
-  /** For clients of clusters: serves the keys that this node leads, and redirects for the others. */
+  /**
+   * Listening address for Redis Cluster clients. It serves the keys that this node leads and
+   * redirects the others.
+   */
   readonly strict: Address;
-  /** The address of the second one that such clients are given. */
+  /** Address of the cluster-mode port that is advertised to clients. */
   readonly advertise: Address;
-  /** The address of the plain port that Sentinel clients are given; by default the bound one. */
+  /**
+   * Address of the plain port that is advertised to Sentinel clients. Defaults to the bound
+   * address.
+   */
   readonly advertisePlain?: Address;
 }
 
 export interface NodeConfig {
   readonly name: string;
-  /** Where to listen. */
+  /** Listening addresses for clients (`http`) and for other nodes (`peer`). */
   readonly http: Address;
   readonly peer: Address;
-  /** Addresses that members and clients are given; the listening ones if absent. */
+  /** Addresses advertised to clients and members. They default to the listening addresses. */
   readonly advertiseHttp?: Address;
   readonly advertisePeer?: Address;
-  /** Absent: the node does not listen for clients of Redis. */
+  /** Addresses of the Redis frontend, which is disabled if this is omitted. */
   readonly redis?: RedisPorts;
-  /** The first nodes of a new cluster, the same list on each of them; empty to join one. */
+  /**
+   * The initial nodes of a new cluster, identical on each of them. Empty when joining a cluster.
+   */
   readonly initial: readonly InitialNode[];
-  /** Peer addresses of a running cluster's members, to join it. */
+  /** Peer addresses of members of the cluster to join. */
   readonly join: readonly Address[];
-  /** Data partitions of a new cluster. */
+  /** Number of data partitions of a new cluster. */
   readonly partitions: number;
-  /** Copies of each partition in a new cluster. */
+  /** Replication factor of a new cluster. */
   readonly replication: number;
   readonly host?: string;
   readonly zone?: string;
   readonly weight: number;
   readonly secret: Uint8Array;
-  /** Versions of the peer protocol to speak; those of the program if absent. */
+  /** Peer protocol versions to support. Defaults to all that this version implements. */
   readonly protocol?: ProtocolVersions;
   readonly valueSizeBytesMax: number;
   /**
-   * Memory from which on writes that store values are refused, bytes; absent: MEMORY_SHARE_DEFAULT of the machine's,
-   * where the platform tells it, else no limit.
+   * Memory use at which writes that store values are rejected. Defaults to `MEMORY_SHARE_DEFAULT`
+   * of the machine's memory, or to no limit if the platform does not report that.
    */
   readonly memoryMaxBytes?: number;
-  /** Values are kept plain if absent. */
+  /** Compression settings. Values are stored uncompressed if this is omitted. */
   readonly compression?: CompressionOptions;
-  /** Peer address -> address to dial instead. */
+  /** Addresses to dial instead of the given peer addresses. */
   readonly dialOverrides: ReadonlyMap<Address, Address>;
-  /** Log bytes of one group after which its next snapshot is taken. */
+  /** Growth of a group's log that triggers its next snapshot. */
   readonly snapshotLogBytes: number;
-  /** Sizes of the log's files and batches, for simulations; absent: the product's own. */
+  /** Overrides the WAL's segment and batch sizes, for simulations. */
   readonly logSizes?: { readonly segmentSizeBytes: number; readonly batchSizeBytesMax: number };
-  /** Bytes of entries that each group keeps in memory for slow followers, for simulations; absent: its share. */
+  /**
+   * Overrides the bytes of entries that each group keeps in memory for slow followers, for
+   * simulations.
+   */
   readonly logWindowBytes?: number;
-  /** A node that is silent for this long counts as lost for good, ms. */
+  /** Time after which an unreachable node is considered permanently lost. */
   readonly deadAfterMs: number;
-  /** How long after the last node's upgrade the feature level rises by itself, ms; Infinity: never. */
+  /**
+   * Delay between the last node's upgrade and the automatic raise of the feature level. Infinity
+   * disables it.
+   */
   readonly raiseLevelAfterMs: number;
-  /** Requests that take at least this long are logged, with where the time went; undefined: none are. */
+  /**
+   * Duration from which a request is logged with a breakdown of its time. Undefined disables the
+   * log.
+   */
   readonly slowRequestMs?: number;
-  /** How long a request may take if the client names no limit, ms. */
+  /** Timeout of a request whose client sets none. */
   readonly requestTimeoutMs: number;
 }
 
-/** The newest feature level that the node knows and announces. */
+/** Returns the highest feature level that the node supports and announces. */
 export function levelKnownBy({ protocol }: Pick<NodeConfig, "protocol">): number {
   return protocol?.newest ?? NEWEST_LEVEL;
 }

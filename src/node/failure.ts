@@ -1,4 +1,5 @@
-// The failures that parts of a node answer with, made in one place. What they mean to a client stands in service.ts.
+// Constructors for the `Failure` values that the node's components return. `api_types.ts` defines
+// the error codes.
 
 import type { PartitionId } from "../base/ids.ts";
 import type { ProposalOutcome, ProposalRefusal } from "../replica/proposals.ts";
@@ -6,7 +7,7 @@ import type { Key } from "../store/types.ts";
 import type { ReadOutcome } from "../replica/reads.ts";
 import type { Failure } from "./api_types.ts";
 
-/** Refusals after which the same request may be sent elsewhere: it had no effect here. */
+/** The request had no effect here and may be sent to another node. */
 export const NOT_LEADER: Failure = {
   ok: false,
   code: "not-leader",
@@ -22,7 +23,7 @@ export function failure(
   return { ok: false, code, outcome, detail };
 }
 
-/** For what meets keys that a transaction over several partitions has locked. */
+/** Returns the error for a request that hit keys locked by a cross-partition transaction. */
 export function busy(keys: readonly Key[]): Failure {
   const detail = `a transaction over several partitions has locked ${
     keys.length === 1 ? "the key" : `${keys.length} of the keys`
@@ -30,7 +31,10 @@ export function busy(keys: readonly Key[]): Failure {
   return { ...failure("busy", "none", detail), keys };
 }
 
-/** For a command that some member may not know. Final: clients would repeat a 503 for ever. */
+/**
+ * Returns the error for a command that some member may not support. It is not a 503, which clients
+ * would retry indefinitely.
+ */
 export function aboveLevel(needed: number, level: number): Failure {
   return failure(
     "feature-level",
@@ -40,7 +44,7 @@ export function aboveLevel(needed: number, level: number): Failure {
   );
 }
 
-/** For a change whose answer from another node can't be read. */
+/** Returns the error for a forwarded write whose response cannot be decoded. */
 export function unreadable(): Failure {
   return failure("timeout", "unknown", "the answer of the node that was asked can't be read");
 }
@@ -53,7 +57,7 @@ export function unknownPartition(partition: PartitionId): Failure {
   return failure("unknown-partition", "none", `there is no partition ${partition}`);
 }
 
-/** Of changes and reads, by reason. */
+/** Errors for rejected proposals and reads, by reason. */
 const REFUSALS: Readonly<Record<ProposalRefusal | Exclude<ReadOutcome, "ready">, Failure>> = {
   "not-leader": NOT_LEADER,
   overloaded: failure("overloaded", "none", "the partition's leader has too much in flight"),
@@ -63,14 +67,14 @@ const REFUSALS: Readonly<Record<ProposalRefusal | Exclude<ReadOutcome, "ready">,
 };
 const UNCONFIRMED = failure("no-leader", "none", "no quorum confirmed the leader in time");
 
-/** For a change that was not applied, or may have been. */
+/** Returns the error for a proposal that was not applied, or whose outcome is unknown. */
 export function proposalFailure(outcome: ProposalOutcome<unknown>): Failure {
   if (outcome.kind === "unknown") return failure("timeout", "unknown", outcome.reason);
   if (outcome.kind === "none") return REFUSALS[outcome.reason];
   return failure("internal", "unknown", "the entry was applied without a result");
 }
 
-/** For a read that its leader could not serve. */
+/** Returns the error for a read that the leader could not serve. */
 export function readFailure(outcome: Exclude<ReadOutcome, "ready">): Failure {
   return outcome === "timeout" ? UNCONFIRMED : REFUSALS[outcome];
 }

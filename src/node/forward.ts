@@ -1,8 +1,11 @@
-// The bytes of peer requests and their answers. Owns the layout of both directions; peer_requests.ts lists the kinds,
-// with the body of each and what answers it.
+// Encoding of peer requests and their responses. `peer_requests.ts` describes the body and the
+// handler of each request kind, and `wire_types.ts` has the schema of the JSON.
 //
-//   request: kind u8 | body
-//   answer:  u32 length of a JSON text, the text, then the values of its records (store/value.ts), in order
+//   request:  kind u8 | body
+//   response: JSON length u32 | JSON | the values of its records (store/value.ts), in order
+//
+// Internal objects are serialized directly, so their property names are part of the protocol.
+// `wire_checks.ts` guards them against renames.
 
 import { utf8Bytes, utf8TextOrUndefined } from "../base/bytes.ts";
 import { BytesReader, BytesWriter, CodecError } from "../base/codec.ts";
@@ -40,7 +43,7 @@ export const enum RequestKind {
   ReleaseMoment = 20,
 }
 
-/** To a partition's leader. */
+/** Encodes a request to a partition's leader. */
 export function encodeRequest(
   kind: RequestKind,
   partition: PartitionId,
@@ -65,7 +68,7 @@ export function encodeMomentRequest(partition: PartitionId, look: MomentLook): U
   return encodeRequest(RequestKind.Moment, partition, utf8Bytes(JSON.stringify(look)));
 }
 
-/** What follows kind and partition. Throws CodecError. */
+/** Decodes the body that follows the kind and the partition. Throws `CodecError`. */
 export function readMomentRequest(reader: BytesReader): MomentLook {
   const { id, holdMs, since, keeps } = parsedObject(reader.raw(reader.remaining));
   const isWhole = typeof id === "string" && Number.isFinite(holdMs) &&
@@ -74,7 +77,7 @@ export function readMomentRequest(reader: BytesReader): MomentLook {
   throw new CodecError("Cannot read a look for a moment");
 }
 
-/** What follows kind and partition. Throws CodecError. */
+/** Decodes the body that follows the kind and the partition. Throws `CodecError`. */
 export function readItemsRequest(reader: BytesReader): ItemsQuery {
   const { key, after, itemsMax, moment } = parsedObject(reader.raw(reader.remaining));
   const isWhole = typeof key === "string" && Number.isInteger(itemsMax) &&
@@ -88,7 +91,7 @@ export function encodeMetaRequest(command: Uint8Array): Uint8Array<ArrayBuffer> 
   return new BytesWriter(command.length + 8).u8(RequestKind.Meta).raw(command).view();
 }
 
-/** `SnapshotWanted` and `Suspect`. */
+/** Encodes a `SnapshotWanted` or `Suspect` request. */
 export function encodeReplicaRequest(
   kind: RequestKind,
   partition: PartitionId,
@@ -108,17 +111,20 @@ export function encodeLeadsRequest(): Uint8Array<ArrayBuffer> {
   return new BytesWriter(1).u8(RequestKind.Leads).view();
 }
 
-/** `need`: a `MemoryNeed`. */
+/** Encodes a memory pressure notification. `need` is a `MemoryNeed`. */
 export function encodeMemoryRequest(need: number): Uint8Array<ArrayBuffer> {
   return new BytesWriter(2).u8(RequestKind.Memory).u8(need).view();
 }
 
-/** Asks for a node's report, with what happened after a position in the journal of its life `boots`. */
+/**
+ * Encodes a request for a node's report, with its events after position `change` of incarnation
+ * `boots`.
+ */
 export function encodeReportRequest(boots: number, change: number): Uint8Array<ArrayBuffer> {
   return new BytesWriter(24).u8(RequestKind.Report).f64(boots).f64(change).view();
 }
 
-/** Any request, its kind read. Throws CodecError. */
+/** Returns a request's kind and a reader of the rest. Throws `CodecError`. */
 export function openRequest(body: Uint8Array): { kind: RequestKind; reader: BytesReader } {
   const reader = new BytesReader(body);
   const kind = reader.u8();
@@ -128,7 +134,9 @@ export function openRequest(body: Uint8Array): { kind: RequestKind; reader: Byte
   return { kind, reader };
 }
 
-/** Values travel beside the JSON, so that no byte of them is escaped. */
+/**
+ * Moves a record's value to `values`. Values are sent after the JSON so that they need no escaping.
+ */
 function withoutValue(record: RecordView, values: StoredValue[]): unknown {
   values.push(record.value);
   return { ...record, value: undefined };
@@ -147,7 +155,10 @@ function packed(header: unknown, values: readonly StoredValue[]): Uint8Array<Arr
   });
 }
 
-/** An answer whose raw part `write` appends; `roomBytes` are made ready for it. */
+/**
+ * Encodes a response with a JSON header and a binary part that `write` appends. `roomBytes` is the
+ * capacity to preallocate for that part.
+ */
 export function packedWith(
   header: unknown,
   write: (writer: BytesWriter) => BytesWriter,
@@ -181,7 +192,7 @@ export function encodeReadAnswer(answer: ReadAnswer | Failure): Uint8Array<Array
   return packed({ ...answer, record: withoutValue(answer.record, values) }, values);
 }
 
-/** Any plain JSON answer. */
+/** Encodes a response that consists only of JSON. */
 export function encodePlainAnswer(answer: unknown): Uint8Array<ArrayBuffer> {
   return packed(answer, []);
 }
@@ -219,7 +230,7 @@ function parsedObject(bytes: Uint8Array): any {
   throw new CodecError("Cannot read what a peer sent: no JSON object");
 }
 
-/** An answer's JSON, and its raw part. Throws CodecError. */
+/** Returns a response's JSON header and a reader of its binary part. Throws `CodecError`. */
 export function openAnswer(
   bytes: Uint8Array,
 ): { header: ReturnType<typeof parsedObject>; reader: BytesReader } {
@@ -227,7 +238,7 @@ export function openAnswer(
   return { header: parsedObject(reader.raw(reader.u32())), reader };
 }
 
-/** What `decode` makes of a peer's answer; undefined if it throws CodecError. */
+/** Decodes a peer's response, and returns undefined if `decode` throws `CodecError`. */
 export function readable<T>(decode: (bytes: Uint8Array) => T, bytes: Uint8Array): T | undefined {
   try {
     return decode(bytes);
@@ -237,7 +248,7 @@ export function readable<T>(decode: (bytes: Uint8Array) => T, bytes: Uint8Array)
   }
 }
 
-/** Throws CodecError. */
+/** Returns `value` if it is an array of objects, and otherwise throws `CodecError`. */
 function asObjects<T>(value: unknown): T[] {
   if (Array.isArray(value) && value.every((one) => typeof one === "object" && one !== null)) {
     return value;
@@ -245,7 +256,7 @@ function asObjects<T>(value: unknown): T[] {
   throw new CodecError("Cannot read a peer's answer: no list of objects");
 }
 
-/** Throws CodecError. */
+/** Decodes the response to a `Write` request. Throws `CodecError`. */
 export function decodeWriteAnswer(bytes: Uint8Array): WriteAnswer | Failure {
   const { header, reader } = openAnswer(bytes);
   const result = header.applied?.result;
@@ -262,7 +273,7 @@ export function decodeWriteAnswer(bytes: Uint8Array): WriteAnswer | Failure {
   return header;
 }
 
-/** Throws CodecError. */
+/** Decodes the response to a `Changes` request. Throws `CodecError`. */
 export function decodeChangesAnswer(bytes: Uint8Array): ChangesAnswer | Failure {
   const { header } = openAnswer(bytes);
   if (!header.ok) return header;
@@ -270,7 +281,7 @@ export function decodeChangesAnswer(bytes: Uint8Array): ChangesAnswer | Failure 
   return { ok: true, count: answers.length, at: (place) => answers[place] };
 }
 
-/** Throws CodecError. */
+/** Decodes the response to a `Read` or `Items` request. Throws `CodecError`. */
 export function decodeReadAnswer(bytes: Uint8Array): ReadAnswer | Failure {
   const { header, reader } = openAnswer(bytes);
   if (header.ok && header.record !== undefined) {
@@ -279,7 +290,7 @@ export function decodeReadAnswer(bytes: Uint8Array): ReadAnswer | Failure {
   return header;
 }
 
-/** Throws CodecError. */
+/** Decodes a JSON-only response without validating its fields. Throws `CodecError`. */
 export function decodePlainAnswer<T>(bytes: Uint8Array): T {
   return openAnswer(bytes).header;
 }

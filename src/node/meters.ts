@@ -1,53 +1,58 @@
-// What a node counts of its own work since its start. The node's parts write and read it; nothing is decided by it.
+// The node's metrics: counters and histograms since startup, and the types of its gauges.
 
 import { DurationHistogram } from "../base/histogram.ts";
 import type { PartitionId } from "../base/ids.ts";
 import type { PeerStatus } from "../transport/mod.ts";
 
-/** The memory figures that a node reports. */
+/** Memory usage as the node reports it. */
 export interface MemoryState {
-  /** Undefined: no limit. */
+  /** The memory limit, or undefined if there is none. */
   readonly maxBytes: number | undefined;
-  /** Part that is in use: of the limit or of the fullest partition's largest size, whichever is more. */
+  /**
+   * Fraction in use of the limit or of the fullest partition's maximum size, whichever is higher.
+   */
   readonly fill: number;
-  /** Writes that store values are refused, in some partition at least. */
+  /** Whether writes that store values are rejected in at least one partition. */
   readonly isFull: boolean;
 }
 
-/** Operations of clients that are timed one by one. */
+/** Client operations that have their own latency histogram. */
 export const OPERATIONS = ["put", "get", "delete", "ttl", "txn", "batch", "scan"] as const;
 export type Operation = typeof OPERATIONS[number];
 
 export class Meters {
-  /** From the request's arrival to its answer, forwarding included. */
+  /** Latency from a request's arrival to its response, including forwarding. */
   readonly requests: Readonly<Record<Operation, DurationHistogram>> = Object.fromEntries(
     OPERATIONS.map((operation) => [operation, new DurationHistogram()]),
   ) as Record<Operation, DurationHistogram>;
-  /** Requests of clients that this node has begun to carry out. */
+  /** Number of client requests that this node has started to execute. */
   requestsBegun = 0;
-  /** Answers by operation and status. */
+  /** Response counts by operation and HTTP status. */
   readonly answers = new Map(
     OPERATIONS.map((operation) => [operation, new Map<number, number>()]),
   );
-  /** Requests refused before they reached a route, by reason. */
+  /** Counts of requests rejected before routing, by reason. */
   readonly turnedAway = new Map<string, number>();
-  /** The write and the sync of one batch of the log. */
+  /** Time to write and sync one WAL batch. */
   readonly sync = new DurationHistogram();
-  /** Applying the entries that a group committed in one step. */
+  /** Time to apply the entries that a group committed in one step. */
   readonly apply = new DurationHistogram();
-  /** A ReadIndex round: from the request to the quorum's answer. */
+  /** Time from a ReadIndex request to the quorum's confirmation. */
   readonly readIndex = new DurationHistogram();
-  /** How long a partition's leader was not known here. */
+  /** Time for which this node knew no leader of a partition. */
   readonly election = new DurationHistogram();
-  /** From the beginning of a snapshot to its durable file. */
+  /** Time from the start of a snapshot until its file is durable. */
   readonly snapshot = new DurationHistogram();
-  /** How much later than wanted a timer ran: what everything else waited, too. */
+  /** Lateness of a timer, which shows how long all other work was delayed. */
   readonly eventLoopDelay = new DurationHistogram();
-  /** Times that a replica on this node became its group's leader. */
+  /** Number of elections won by replicas on this node. */
   electionsWon = 0;
-  /** Transactions over several partitions that were ended here because their coordinator did not. */
+  /**
+   * Number of cross-partition transactions that recovery resolved here in place of their
+   * coordinator.
+   */
   transactionsFinished = 0;
-  /** Event streams open now. */
+  /** Number of open watch streams. */
   watchers = 0;
 
   answered(operation: Operation, status: number, durationMs: number): void {
@@ -61,25 +66,28 @@ export class Meters {
   }
 }
 
-/** What one replica of data holds and waits for. */
+/** Gauges of one data replica. */
 export interface PartitionFigures {
   readonly partition: PartitionId;
-  /** Clients' sessions whose outcomes are remembered. */
+  /** Number of client sessions in the idempotency table. */
   readonly sessions: number;
   readonly rememberedOutcomes: number;
   readonly rememberedBytes: number;
-  /** Of the events that watchers may still resume from. */
+  /** Size of the retained watch history. */
   readonly historyBytes: number;
-  /** By transactions over several partitions; and for how long the oldest of them has kept them so, on the leader. */
+  /**
+   * Number of keys locked by cross-partition transactions. On the leader, `lockedMs` is the age of
+   * the oldest lock.
+   */
   readonly lockedKeys: number;
   readonly lockedMs: number;
-  /** Proposals that are not in the log yet, or not applied. */
+  /** Number of proposals that are queued or not yet applied. */
   readonly proposals: number;
-  /** Reads that wait for ReadIndex or for the state machine. */
+  /** Number of reads that wait for a ReadIndex or for the state machine. */
   readonly reads: number;
 }
 
-/** Figures of this moment: they are looked up, not counted. */
+/** Gauges of the node, sampled on request. */
 export interface NodeFigures {
   readonly partitions: readonly PartitionFigures[];
   readonly requestsInFlight: number;
@@ -87,14 +95,17 @@ export interface NodeFigures {
   readonly diskFreeBytes: number;
   readonly diskLow: boolean;
   readonly version: string;
-  /** Replicas here that lost acknowledged data and wait to be replaced. */
+  /** Number of local replicas that lost acknowledged data and wait to be replaced. */
   readonly damagedReplicas: number;
-  /** Undefined where the runtime can't tell. */
+  /** Resident memory, or undefined if the runtime does not report it. */
   readonly memoryBytes: number | undefined;
   readonly memory: MemoryState;
   readonly heapBytes: number | undefined;
   readonly cpuSeconds: number | undefined;
-  /** When the certificate that clients see ends, ms since the Unix epoch; undefined without TLS. */
+  /**
+   * Expiry of the client-facing certificate in milliseconds since the Unix epoch, or undefined
+   * without TLS.
+   */
   readonly certificateEndsMs: number | undefined;
   readonly links: readonly (PeerStatus & { readonly to: string; readonly up: boolean })[];
 }

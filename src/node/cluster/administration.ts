@@ -1,6 +1,7 @@
-// What an operator asks of the cluster: members in, out and drained, replicas moved, zones preferred for leaders.
-// Decides nothing by itself: each verb is refused with its reason, or becomes a command to the meta group. It must
-// refuse what would cost a partition its quorum.
+// Admin operations on the cluster map: adding, draining and removing members, setting the
+// replication factor, moving replicas and choosing leader zones. Each operation is either rejected
+// with a reason or proposed to the meta group. An operation that would cost a partition its quorum
+// must be rejected.
 
 import { META_PARTITION, type PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
@@ -18,7 +19,7 @@ import type { Topology } from "../topology.ts";
 import type { Membership } from "./membership.ts";
 import type { ClusterHealth } from "./cluster_health.ts";
 
-/** With fewer, one loss costs the majority, or the last copy. */
+/** Smallest replication factor at which one failure loses neither the quorum nor the data. */
 const SAFE_COPIES = 3;
 
 interface AdministrationParts {
@@ -53,15 +54,18 @@ export class Administration {
     return await this.#propose({ kind, nodeId }, timeoutMs);
   }
 
-  /** Why the member's replicas can't leave it. A member that is draining or leaving already may always go on. */
+  /**
+   * Returns why the member cannot be drained, if there is a reason. A drain or removal that has
+   * already started may always continue.
+   */
   #drainObstacle({ nodeId, state }: Member): string | undefined {
     if (state !== "active") return undefined;
     return drainObstacle(this.#parts.topology.map, nodeId, this.#parts.health.status());
   }
 
-  // ---------------------------------------------------------------------------------------- copies
+  // ---------------------------------------------------------------------------- replication factor
 
-  /** The planner does the rest, as members come or go. */
+  /** Sets the replication factor. The rebalancer then adds or removes replicas as members allow. */
   async setCopies(
     copies: number,
     force: boolean,
@@ -91,7 +95,7 @@ export class Administration {
 
   // ----------------------------------------------------------------------------------------- moves
 
-  /** Moves a partition's replica from one member to another; names or nodeIds. */
+  /** Moves a partition's replica between two members, each given by name or node ID. */
   async moveReplica(
     partition: PartitionId,
     from: string,
@@ -124,7 +128,10 @@ export class Administration {
 
   // ------------------------------------------------------------------------------------- leadership
 
-  /** Asks that a data partition's leader be in `zone` where a voter is there; undefined: anywhere. */
+  /**
+   * Sets the zone in which a data partition's leader should run whenever it has a voter there.
+   * Undefined clears the preference.
+   */
   async preferZone(
     partition: PartitionId,
     zone: string | undefined,

@@ -1,6 +1,25 @@
-// How the first nodes become a cluster (RULES 8): the lowest name collects the others' nodeIds and writes
-// the genesis record; every node takes it only into an empty directory, and none begins
-// elections before it has seen that all of them hold it.
+// Static cluster bootstrap: the initial nodes agree on one genesis record before any Raft group
+// exists. The record holds the cluster ID, the initial members, the partition count, the
+// replication factor and the feature level. Every node derives the same first cluster map from it.
+//
+// 1. Each node that has no record polls the other initial nodes for their identities.
+// 2. Once all have responded and none belongs to a cluster, the node with the lowest name creates
+//    the record and stores it durably. No other node ever creates one.
+// 3. A node adopts a record, whether it finds it by polling or receives it, only if it belongs to
+//    no cluster yet and the record lists its node ID. The ID is tied to the data directory.
+// 4. Each node that has the record sends it to all other initial members until all have confirmed
+//    that they stored it. It then marks the genesis as complete and starts its replicas.
+//
+// No node takes part in an election before step 4, and a node adopts at most one record, so two
+// clusters cannot form from the same nodes (invariant: single-genesis). The price is that bootstrap
+// needs all initial nodes, not only a majority.
+//
+// Failure cases:
+// - A node that crashes resumes from its stored record, because every step is idempotent.
+// - A node whose data directory was wiped has a new ID, which the record does not list. It must not
+//   vote in place of its former self, so it joins the existing cluster as a new member.
+// - A node that finds a peer in a cluster, but no record, also joins: members that were added later
+//   do not store the record.
 
 import { hexFromBytes, utf8Bytes } from "../../base/bytes.ts";
 import { Level } from "../../base/levels.ts";
@@ -22,11 +41,14 @@ import {
 import { HandshakeError, type Transport } from "../../transport/mod.ts";
 import type { NodeRecordKeeper } from "./node_record.ts";
 
-/** For its answer, once a node has been reached. */
+/** Timeout for the response to a control request, once the node has been reached. */
 const CALL_TIMEOUT_MS = 2000;
 const POLL_INTERVAL_MS = 50;
 const POLL_INTERVAL_MS_MAX = 1000;
-/** Before the log names a first node that does not answer: people start them one after the other. */
+/**
+ * Time before an unreachable initial node is logged. Operators usually start the nodes one at a
+ * time.
+ */
 const SILENCE_TOLD_MS = 10_000;
 
 interface BootstrapParts {
@@ -35,20 +57,21 @@ interface BootstrapParts {
   readonly details: MemberDetails;
   readonly keeper: NodeRecordKeeper;
   readonly transport: Transport;
-  /** Aborted when the node stops. */
+  /** Signal that aborts when the node stops. */
   readonly stopping: AbortSignal;
 }
 
-/** Why an address gave no answer. */
+/** The reason why a control request got no response. */
 export interface NoAnswer {
   readonly reason: string;
-  /** A node is there, but one of the two refuses the other: asking again won't help. */
+  /** Whether a node is listening but the handshake was rejected, so that a retry will not help. */
   readonly refused: boolean;
 }
 
 /**
- * Asks one question; undefined when there is no (well-formed) answer, and `onNoAnswer` is told why. `onVersion` is
- * told the newest feature level that both nodes know.
+ * Sends a control request. Returns undefined if there is no well-formed response, and passes the
+ * reason for a failed call to `onNoAnswer`. `onVersion` receives the highest feature level that
+ * both nodes support.
  */
 export async function askAddress(
   transport: Transport,
@@ -62,14 +85,17 @@ export async function askAddress(
       await transport.callAddress(address, encodeControl(question), CALL_TIMEOUT_MS, onVersion),
     );
   } catch (error) {
-    // As a rule the node has not started yet; all callers ask again.
+    // Usually the node has not started yet. All callers retry.
     const { message, cause } = error as Error;
     onNoAnswer({ reason: message, refused: cause instanceof HandshakeError });
     return undefined;
   }
 }
 
-/** Logs which first nodes are waited for, and why: a refusal at once, silence after a while; each reason once. */
+/**
+ * Logs the initial nodes that bootstrap is waiting for, once per reason. A rejected handshake is
+ * logged immediately, and any other failure after `SILENCE_TOLD_MS`.
+ */
 class Waiting {
   readonly #parts: BootstrapParts;
   readonly #told = new Map<Address, string>();
@@ -89,8 +115,9 @@ class Waiting {
 }
 
 /**
- * Takes part until the genesis is complete; resolves with it, or with undefined when the node stops or
- * must join an existing cluster instead (`onForeign` is told why).
+ * Runs the bootstrap protocol and returns the genesis record once every initial node has stored it.
+ * Returns undefined if the node stops, or if it must join an existing cluster instead, in which
+ * case `onForeign` receives the reason.
  */
 export async function bootstrap(
   parts: BootstrapParts,
@@ -116,7 +143,8 @@ export async function bootstrap(
         onForeign(refusal, others.map(({ peer }) => peer));
         return undefined;
       }
-      // All first nodes may have been replaced since: those that joined later hold no genesis.
+      // All initial nodes may have been replaced, and nodes that joined later have no genesis
+      // record.
       const joined = identities.find((identity) =>
         identity !== undefined && identity.clusterId !== ""
       );
@@ -162,12 +190,14 @@ async function identitiesOf(
   }));
 }
 
-/** A first node's identity, and the newest feature level that it and this node know. */
+/**
+ * An initial node's identity, with the highest feature level that both it and this node support.
+ */
 type FirstNode = Identity & { readonly level: number };
 
 /**
- * Draws the cluster's identity and records its first members. The cluster begins at the feature level that
- * all of them know.
+ * Creates and stores the genesis record, with a random cluster ID. The cluster starts at the
+ * highest feature level that all initial nodes support.
  */
 async function writeGenesis(
   parts: BootstrapParts,
@@ -188,7 +218,10 @@ async function writeGenesis(
   log.log("info", "genesis written", { members: members.map((member) => member.name) });
 }
 
-/** Takes a genesis into an empty directory; returns why not, or undefined. Durable when it resolves. */
+/**
+ * Durably stores a genesis record if this node belongs to no cluster and the record lists it.
+ * Returns the reason for a rejection, or undefined on success. Idempotent.
+ */
 export async function adoptGenesis(
   keeper: NodeRecordKeeper,
   text: string,
@@ -209,7 +242,10 @@ export async function adoptGenesis(
   return undefined;
 }
 
-/** Whether every first node holds the genesis; hands it to those that don't. */
+/**
+ * Sends the genesis record to the other initial nodes, and returns whether all of them have stored
+ * it.
+ */
 async function everyoneHolds(
   parts: BootstrapParts,
   waiting: Waiting,

@@ -1,5 +1,6 @@
-// Which members are silent, and for how long; which replicas are damaged. Every node keeps this for itself, from its
-// own links, gossip and the reports that reach it; the meta group's leader plans by it.
+// Tracks which members are unreachable, and for how long, and which replicas are damaged. Each node
+// builds its own view from its connections, gossip and damage reports. The meta group's leader uses
+// its view to plan repairs.
 
 import type { NodeId, PartitionId, ReplicaId } from "../../base/ids.ts";
 import { ALL_WELL, type ClusterStatus, hasLostQuorum, lostVoters } from "../../partition/mod.ts";
@@ -8,11 +9,14 @@ import type { MemoryNews } from "./memory_news.ts";
 import type { MemberWatch } from "./member_watch.ts";
 import type { NodeParts } from "../routing/node_parts.ts";
 
-/** Between two looks at the partitions with damaged replicas. */
+/** Interval between checks for partitions that have lost their quorum to damage. */
 const LOST_INTERVAL_MS = 500;
-/** For the meta group to hear that a replacement has become a voter: until then a quorum may seem to be lost. */
+/**
+ * Time before a lost quorum is logged. A quorum can appear lost until the meta group learns that a
+ * replacement has become a voter.
+ */
 const LOST_AFTER_MS = 5000;
-/** What is left to do by hand where no quorum can mend a partition. */
+/** Advice to the operator when a partition has no quorum left to repair it. */
 const LOST_REMEDY =
   "bring what whole replicas still hold into a new cluster (deno task kv recover), or restore a " +
   "backup (deno task kv restore); never put old copies of data directories back";
@@ -21,7 +25,7 @@ interface ClusterHealthParts extends NodeParts {
   readonly memberWatch: MemberWatch;
   readonly survey: LeaderSurvey;
   readonly memoryNews: MemoryNews;
-  /** A node that is silent for this long counts as lost, and its replicas are replaced. */
+  /** Time after which an unreachable node is considered dead and its replicas are replaced. */
   readonly deadAfterMs: number;
 }
 
@@ -29,7 +33,10 @@ export class ClusterHealth {
   readonly #parts: ClusterHealthParts;
   readonly #downSinceMs = new Map<NodeId, number>();
   readonly #damaged = new Map<PartitionId, Set<ReplicaId>>();
-  /** Partitions without a majority of whole replicas: since when, Infinity once it was logged. */
+  /**
+   * For each partition without a majority of healthy replicas, the time when that was first seen,
+   * or Infinity once it has been logged.
+   */
   readonly #lostQuorums = new Map<PartitionId, number>();
   #nextLostMs = 0;
 
@@ -37,13 +44,13 @@ export class ClusterHealth {
     this.#parts = parts;
   }
 
-  /** A node says that its replica is damaged. */
+  /** Records a node's report that its replica is damaged. */
   reportDamaged(partition: PartitionId, replicaId: ReplicaId): void {
     const known = this.#damaged.get(partition) ?? new Set();
     this.#damaged.set(partition, known.add(replicaId));
   }
 
-  /** Call at every tick. */
+  /** Updates member reachability and checks for lost quorums. Call on every tick. */
   tick(): void {
     const nowMs = this.#parts.clock.monotonicMs();
     this.#watchMembers(nowMs);
@@ -62,7 +69,8 @@ export class ClusterHealth {
 
   status(): ClusterStatus {
     const { clock, hosting, topology, memberWatch, memoryNews, survey, deadAfterMs } = this.#parts;
-    // Until its replicas are loaded a node has no links to judge by.
+    // A node has no peer connections until its replicas are loaded, so every member would seem
+    // down.
     if (!hosting.isLoaded) return ALL_WELL;
     const nowMs = clock.monotonicMs();
     this.#watchMembers(nowMs);
@@ -80,12 +88,12 @@ export class ClusterHealth {
     };
   }
 
-  /** Counts every member's silence anew, as a new leader of the meta group does. */
+  /** Restarts every member's downtime from zero. A new leader of the meta group calls this. */
   restartSilences(): void {
     this.#downSinceMs.clear();
   }
 
-  /** Forgets damaged replicas that the map names no more. */
+  /** Forgets damaged replicas that are no longer in the cluster map. */
   forgetReplaced(): void {
     const { map } = this.#parts.topology;
     for (const [partition, replicaIds] of this.#damaged) {
@@ -99,7 +107,10 @@ export class ClusterHealth {
     }
   }
 
-  /** Every node that hears of damage logs it: the meta group may be the one that is lost. */
+  /**
+   * Logs each partition that has lost its quorum. Every node that knows of the damage does so,
+   * because the lost partition may be the meta group.
+   */
   #tellLostQuorums(nowMs: number): void {
     if (this.#damaged.size === 0) return;
     const { topology: { map }, log } = this.#parts;

@@ -1,28 +1,32 @@
-// Control calls: what nodes say to each other before they share a cluster, as small JSON documents.
-// The caller holds the shared secret; its documents are validated all the same.
+// Control messages: the JSON requests and responses that nodes exchange outside a cluster's peer
+// connections, for bootstrap, joining and address discovery. The sender is authenticated, but
+// handlers still validate its messages. `wire_types.ts` has the schema.
 
 import { utf8Bytes, utf8TextOrUndefined } from "../../base/bytes.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { MemberDetails } from "../../partition/mod.ts";
 
-/** A question. */
+/** A control request. */
 export type ControlQuestion =
-  /** Which node are you, and which cluster do you belong to? */
+  /** Requests the node's identity and cluster ID. */
   | { readonly ask: "identity" }
-  /** Take this genesis record, if your directory is empty. */
+  /** Offers a genesis record, which the node adopts if it belongs to no cluster. */
   | { readonly ask: "genesis"; readonly genesis: string }
-  /** Take me into your cluster. `passedOn`: a member asks the meta group's leader for the new node. */
+  /**
+   * Requests admission to the cluster. `passedOn` is set when a member forwards the request to the
+   * meta group's leader.
+   */
   | {
     readonly ask: "join";
     readonly nodeId: NodeId;
     readonly details: MemberDetails;
     readonly passedOn?: true;
   }
-  /** Belong to this cluster, whose map is this. */
+  /** Instructs a new node to join the given cluster, starting from the given map. */
   | { readonly ask: "adopt"; readonly clusterId: string; readonly map: string }
-  /** I am a member and run with these details now. Never admits a node. */
+  /** Announces a member's current addresses and other details. It never admits a node. */
   | { readonly ask: "moved"; readonly nodeId: NodeId; readonly details: MemberDetails }
-  /** Which map have you applied? */
+  /** Requests the cluster map that the node has applied. */
   | { readonly ask: "map" };
 
 export interface Identity {
@@ -30,17 +34,17 @@ export interface Identity {
   readonly details: MemberDetails;
   readonly clusterId: string;
   readonly genesis?: string;
-  /** Of the process that answers; nodes of the first release leave it out. */
+  /** Random ID of the responding process. Nodes of the first release omit it. */
   readonly bootNonce?: number;
 }
 
-/** An answer; which members are present depends on the question. */
+/** A control response. Which fields are present depends on the request. */
 export interface ControlAnswer {
   readonly ok: boolean;
   readonly reason?: string;
   readonly identity?: Identity;
   readonly clusterId?: string;
-  /** Encoded as partition/map_codec.ts does. */
+  /** The cluster map, encoded by `partition/map_codec.ts`. */
   readonly map?: string;
 }
 
@@ -48,7 +52,7 @@ export function encodeControl(message: ControlQuestion | ControlAnswer): Uint8Ar
   return utf8Bytes(JSON.stringify(message));
 }
 
-/** Undefined if it is no JSON object. */
+/** Parses a control message. Returns undefined if the bytes are not a JSON object. */
 export function decodeControl<T>(bytes: Uint8Array): T | undefined {
   const text = utf8TextOrUndefined(bytes);
   if (text === undefined) return undefined;

@@ -1,5 +1,6 @@
-// Takes each group led here the next step from its own configuration towards its entry in the map. Every step is safe
-// to repeat, and any later leader of the group goes on from where this one stopped.
+// Reconciles the Raft configuration of each group that this node leads with the desired state in
+// the cluster map, one step at a time. Every step is idempotent, so a later leader continues where
+// this one stopped (invariant: map-is-desired-state).
 
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import {
@@ -14,11 +15,13 @@ import type { Replica } from "../../replica/replica.ts";
 import type { MetaProposals } from "../routing/meta_proposals.ts";
 import type { NodeParts } from "../routing/node_parts.ts";
 
-/** A proposed change is given this long to be applied before the next step is asked for. */
+/**
+ * Time to wait for a proposed configuration change to be applied before the next step is computed.
+ */
 const STEP_PATIENCE_MS = 2000;
-/** Between two looks at a group. */
+/** Interval between reconciliation passes. */
 const GROUP_INTERVAL_MS = 100;
-/** For the meta group to commit a command. It is proposed again if it did not. */
+/** Timeout for a proposal to the meta group. A later pass retries it. */
 const PROPOSAL_TIMEOUT_MS = 2000;
 
 interface GroupStepsParts extends NodeParts {
@@ -44,26 +47,31 @@ interface Settled {
 export class GroupSteps {
   readonly #parts: GroupStepsParts;
   readonly #steps = new Map<PartitionId, StepInProgress>();
-  /** The map's epoch and the configuration by which a group was last found to need nothing. */
+  /**
+   * For each reconciled group, the map epoch and the configuration at which it needed no change.
+   */
   readonly #settled = new Map<PartitionId, Settled>();
-  /** Commands on their way to the meta group, by partition. */
+  /** Partitions with a proposal to the meta group in flight. */
   readonly #recording = new Set<PartitionId>();
-  /** Of groups led here that are not settled: the last look, and the commit index at the look before it. */
+  /** The last two samples of the commit index of each group that is still being reconciled. */
   readonly #commits = new Map<PartitionId, CommitLook>();
   #nextLookMs = 0;
-  /** What the moves of groups led here wait for. */
+  /** The reason why each blocked move is waiting. */
   readonly #waitReasons = new Map<PartitionId, string>();
 
   constructor(parts: GroupStepsParts) {
     this.#parts = parts;
   }
 
-  /** What the move of a partition led here waits for; undefined if it goes on, or is led elsewhere. */
+  /**
+   * Returns what the partition's move is waiting for, or undefined if it is progressing or another
+   * node leads the partition.
+   */
   waitingFor(partition: PartitionId): string | undefined {
     return this.#waitReasons.get(partition);
   }
 
-  /** Call at every tick. */
+  /** Runs a reconciliation pass when one is due. Call on every tick. */
   tick(): void {
     const nowMs = this.#parts.clock.monotonicMs();
     if (nowMs < this.#nextLookMs) return;
@@ -117,7 +125,8 @@ export class GroupSteps {
         replica.transferLeadership(step.to);
         return;
       case "record":
-        // After the record, replicas that have left are not asked any more: see Replica.confirmConfiguration.
+        // Removed replicas are no longer contacted once the configuration is recorded. See
+        // `Replica.confirmConfiguration`.
         if (replica.confirmConfiguration()) this.#record(replica.group, step.command);
         return;
     }
@@ -141,7 +150,10 @@ export class GroupSteps {
     };
   }
 
-  /** The commit index of an earlier look, at least CATCH_UP_LAG_MS_MAX ago; notes this one for later looks. */
+  /**
+   * Returns a commit index sampled at least `CATCH_UP_LAG_MS_MAX` ago, and samples the current
+   * index when that is due.
+   */
   #committedBefore(
     partition: PartitionId,
     index: LogIndex,

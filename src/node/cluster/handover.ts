@@ -1,4 +1,5 @@
-// Gives the leadership of a node's groups to others, before it stops or when its disk is full.
+// Transfers leadership of a node's groups to other nodes, before the node stops or when its disk is
+// full.
 
 import type { PartitionId, ReplicaId } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
@@ -6,14 +7,14 @@ import { bestHeir } from "../../replica/followers.ts";
 import type { LeaderTable } from "../routing/leader_table.ts";
 import type { Hosting } from "../hosting/hosting.ts";
 
-/** How long a stopping node waits for others to take over what it leads. */
+/** Maximum time that a stopping node waits for its leadership transfers. */
 const HANDOVER_MS_MAX = 1000;
-/** Between two checks of what this node still leads, if no leader changed. */
+/** Interval between checks of the remaining leaderships while no leader changes. */
 const LOOK_INTERVAL_MS = 100;
 
 /**
- * Hands over every group led here: to the live voter with the longest log, among those that `mayLead`. Returns whether
- * there was any to hand over to.
+ * Starts a leadership transfer for every group that this node leads. The target is the live voter
+ * with the longest log among those that `mayLead` accepts. Returns whether any transfer started.
  */
 export function giveLeadershipAway(
   hosting: Hosting,
@@ -31,7 +32,7 @@ export function giveLeadershipAway(
   return led;
 }
 
-/** Gives leadership away and waits, for a moment at most, until it is taken. */
+/** Transfers all leaderships and waits up to `HANDOVER_MS_MAX` for the transfers to complete. */
 export async function handOver(
   hosting: Hosting,
   clock: Clock,

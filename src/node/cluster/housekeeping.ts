@@ -1,5 +1,6 @@
-// A node's regular work for its replicas: asks other nodes for help for damaged ones, keeps the shared log short, and
-// gives leadership away while its disk is full.
+// Periodic maintenance of a node's replicas: reports damaged replicas, requests missing snapshots,
+// triggers snapshots so that the shared WAL can be truncated, and transfers leadership away while
+// the disk is full.
 
 import { META_PARTITION } from "../../base/ids.ts";
 import { LOG_SIZE_BYTES_MAX, WAL_SEGMENT_SIZE_BYTES } from "../../base/limits.ts";
@@ -10,17 +11,20 @@ import type { MemberWatch } from "./member_watch.ts";
 import type { ClusterHealth } from "./cluster_health.ts";
 import type { NodeParts } from "../routing/node_parts.ts";
 
-/** Between two reports of a replica that needs help. */
+/** Interval between damage reports and snapshot requests. */
 const HELP_INTERVAL_TICKS = 20;
-/** For the answer to such a report. */
+/** Timeout of a damage report or snapshot request. */
 const HELP_TIMEOUT_MS = 1000;
-/** Between two looks at the length of the log. */
+/** Interval between checks of the WAL's size. */
 const LOG_SIZE_INTERVAL_TICKS = 40;
-/** What a file and its syncs cost the disk beside the snapshot's bytes. */
+/** Fixed cost of a snapshot (creating and syncing its file), expressed as bytes written. */
 const SNAPSHOT_COST_BYTES = 1024 * 1024;
-/** Of the log: snapshots that cost no more are taken before it is long. */
+/**
+ * Snapshots are taken before the WAL reaches its size limit if they cost at most this fraction of
+ * its size.
+ */
 const EARLY_SNAPSHOTS_SHARE = 1 / 8;
-/** Between two attempts to give leadership away while the disk is full. */
+/** Interval between attempts to transfer leadership while the disk is full. */
 const DISK_HANDOVER_INTERVAL_MS = 2000;
 
 interface HousekeepingParts extends NodeParts {
@@ -38,7 +42,7 @@ export class Housekeeping {
     this.#parts = parts;
   }
 
-  /** Call once a tick. */
+  /** Runs the tasks that are due. Call once per tick. */
   tick(): void {
     this.#ticks++;
     if (this.#ticks % HELP_INTERVAL_TICKS === 0) this.#askForHelp();
@@ -46,7 +50,10 @@ export class Housekeeping {
     if (this.#parts.wal.diskLow) this.#handOverForSpace();
   }
 
-  /** Reports damaged replicas to the meta group, and asks leaders for the snapshots that replicas lack. */
+  /**
+   * Reports damaged replicas to the meta group, and requests a snapshot from the leader for each
+   * replica that needs one.
+   */
   #askForHelp(): void {
     const { topology, nodeId: own, hosting, health, transport } = this.#parts;
     for (const { partition, replicaId } of hosting.unusable()) {
@@ -67,8 +74,9 @@ export class Housekeeping {
   }
 
   /**
-   * A group that hardly writes needs the log's oldest segment until it has a newer snapshot: has it take one, early if all
-   * that keep the segment are such.
+   * Triggers snapshots of the groups that pin the oldest WAL segment, as a group with few writes
+   * does until its next snapshot. This happens when the WAL reaches `LOG_SIZE_BYTES_MAX`, or
+   * earlier if the snapshots are cheap.
    */
   #releaseOldSegments(): void {
     const { wal, hosting } = this.#parts;
@@ -85,13 +93,17 @@ export class Housekeeping {
     for (const replica of replicas) replica.wantSnapshot();
   }
 
-  /** A node with a full disk refuses writes, so nodes that have room should lead. */
+  /**
+   * Transfers leadership to nodes with free disk space, because a leader with a full disk rejects
+   * writes.
+   */
   #handOverForSpace(): void {
     const nowMs = this.#parts.clock.monotonicMs();
     if (nowMs < this.#nextHandoverMs) return;
     this.#nextHandoverMs = nowMs + DISK_HANDOVER_INTERVAL_MS;
     const { topology, hosting, memberWatch } = this.#parts;
-    // Another full node would give it back at once, and every transfer holds up the group's writes.
+    // A node that is also full would transfer it straight back, and every transfer pauses the
+    // group's writes.
     giveLeadershipAway(hosting, (partition, replicaId) => {
       const nodeId = topology.nodeOf(partition, replicaId);
       return nodeId !== undefined && !memberWatch.isFull(nodeId);

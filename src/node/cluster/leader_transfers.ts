@@ -1,5 +1,6 @@
-// Has the leader of a partition, on whichever node it is, hand over to a member. Refuses a member that could not
-// lead: the partition would be without a leader until the next election.
+// Leadership transfer on an operator's request. The request is forwarded to the partition's leader,
+// which rejects a target that could not take over, because the partition would otherwise have no
+// leader until the next election.
 
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
 import type { PartitionEntry } from "../../partition/mod.ts";
@@ -10,7 +11,7 @@ import { decodePlainAnswer, encodeTransferRequest, readable } from "../forward.t
 import type { Failure } from "../api_types.ts";
 import type { NodeParts } from "../routing/node_parts.ts";
 
-/** Between two attempts to reach a partition's leader. */
+/** Delay between attempts to reach the partition's leader. */
 const RETRY_PAUSE_MS = 50;
 
 export class LeaderTransfers {
@@ -20,7 +21,7 @@ export class LeaderTransfers {
     this.#parts = parts;
   }
 
-  /** Has the partition's leader, wherever it is, hand over to a member; name or nodeId. */
+  /** Asks the partition's leader to transfer leadership to a member, given by name or node ID. */
   async transfer(
     partition: PartitionId,
     to: string,
@@ -71,7 +72,7 @@ export class LeaderTransfers {
     return readable(decodePlainAnswer<{ ok: true } | Failure>, result.body) ?? unreadable();
   }
 
-  /** Hands over what this node leads; also what another node asks of it. */
+  /** Starts the transfer if this node leads the partition. Also handles forwarded requests. */
   transferHere(partition: PartitionId, to: NodeId): { ok: true } | Failure {
     const { hosting, topology } = this.#parts;
     const hosted = hosting.get(partition);

@@ -1,7 +1,9 @@
-// When the cluster's feature level rises (base/levels.ts): once every member is known to know a higher one, and
-// an operator says so or the last upgrade is a while ago. Until then any node may go back to its old program.
-// Decides by this node's own links. The proposal names the members that were asked, so it fails if one has joined
-// since.
+// Raises the cluster's feature level (`base/levels.ts`) after a rolling upgrade. The level rises
+// once every member supports a higher one, either on an operator's request or after a delay since
+// the last upgrade. Until then, any node can be downgraded.
+//
+// This node learns the supported levels from its peer connections. The proposal lists the members
+// that were checked, so it fails if another member has joined since.
 
 import { Level } from "../../base/levels.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -11,27 +13,27 @@ import { failure } from "../failure.ts";
 import type { Failure, LevelView } from "../api_types.ts";
 import type { NodeParts } from "../routing/node_parts.ts";
 
-/** Between two looks at the members. */
+/** Interval between checks of the members' levels. */
 const LOOK_INTERVAL_MS = 500;
 const PROPOSAL_TIMEOUT_MS = 5000;
 
 interface LevelKeeperParts extends NodeParts {
-  /** The newest level that this node knows. */
+  /** The highest level that this node supports. */
   readonly newest: number;
-  /** How long after the last upgrade the level rises by itself; Infinity: never. */
+  /** Delay between the last upgrade and the automatic raise. Infinity disables it. */
   readonly raiseAfterMs: number;
   readonly metaProposals: MetaProposals;
 }
 
 interface Known {
   readonly level: number;
-  /** When it was first seen at this level. */
+  /** Time at which the member was first seen at this level. */
   readonly sinceMs: number;
 }
 
 export class LevelKeeper {
   readonly #parts: LevelKeeperParts;
-  /** The level that each member was last seen to know; silent members stay in it. */
+  /** The level that each member was last seen to support. Unreachable members keep their entry. */
   readonly #known = new Map<NodeId, Known>();
   #nextLookMs = 0;
   #proposing = false;
@@ -40,7 +42,10 @@ export class LevelKeeper {
     this.#parts = parts;
   }
 
-  /** Call at every tick: notes what the members know, and raises the level when it is time. */
+  /**
+   * Records the members' levels and, on the meta group's leader, raises the level when that is due.
+   * Call on every tick.
+   */
   tick(): void {
     const { clock, raiseAfterMs, topology } = this.#parts;
     const nowMs = clock.monotonicMs();
@@ -55,7 +60,7 @@ export class LevelKeeper {
     this.#propose(level, PROPOSAL_TIMEOUT_MS).finally(() => this.#proposing = false);
   }
 
-  /** On an operator's request: raises the cluster to the newest level that all members know. */
+  /** Raises the cluster to the highest level that all members support, without the delay. */
   async raise(timeoutMs: number): Promise<Accepted | Failure> {
     const { topology } = this.#parts;
     const level = this.#common();
@@ -71,7 +76,7 @@ export class LevelKeeper {
     return acceptedOr(await this.#propose(level, timeoutMs));
   }
 
-  /** For `GET /cluster`. */
+  /** Returns the feature level section of `GET /cluster`. */
   view(): LevelView {
     const { topology, newest, clock, raiseAfterMs } = this.#parts;
     const { level } = topology.map;
@@ -84,13 +89,19 @@ export class LevelKeeper {
     return { level, newest, heldBackBy, raisesInMs: Math.max(0, Math.round(waitsMs)) };
   }
 
-  /** What a member knows, as far as this node does; undefined while there is no link to it. */
+  /**
+   * Returns the level that a member supports, capped at this node's own, or undefined if it is not
+   * connected.
+   */
   #levelOf(nodeId: NodeId): number | undefined {
     const { newest, transport } = this.#parts;
     return nodeId === this.#parts.nodeId ? newest : transport.versionOf(nodeId);
   }
 
-  /** The newest level that every member knows, dead ones included; undefined while one can't be asked. */
+  /**
+   * Returns the highest level that every member supports, or undefined if any member is
+   * unreachable, even a dead one.
+   */
   #common(): number | undefined {
     let common: number = this.#parts.newest;
     for (const { nodeId } of this.#parts.topology.map.members) {
@@ -124,7 +135,10 @@ export class LevelKeeper {
     }
   }
 
-  /** This node's start at the earliest: the times are not stored. */
+  /**
+   * Returns the time of the last upgrade seen. These times are not stored, so it is never before
+   * this node's start.
+   */
   #lastUpgradeMs(): number {
     return Math.max(...[...this.#known.values()].map(({ sinceMs }) => sinceMs));
   }

@@ -1,5 +1,6 @@
-// The node's part in the membership gossip: puts it on the links, feeds it the map and this node's
-// figures, and tells which members can be reached by any of them. It informs; nothing here changes the map.
+// Member liveness through gossip. Connects the gossip protocol to the transport, supplies it with
+// the member list and this node's load, and reports which members are reachable. The result is
+// advisory: nothing here changes the cluster map.
 
 import type { LogIndex, NodeId } from "../../base/ids.ts";
 import { LEADER_DISK_FREE_BYTES_MIN } from "../../base/limits.ts";
@@ -22,18 +23,21 @@ import type { Topology } from "../topology.ts";
 import type { NodeRecord } from "./node_record.ts";
 
 /**
- * A round trip to a member that is worth a warning: a tenth of the time after which a leader counts as gone. Votes and
- * acknowledgements from there take about as long as all else together.
+ * Round-trip time above which a member triggers a warning: a tenth of the election timeout. At this
+ * distance, votes and acknowledgements take about as long as the rest of a request.
  */
 const FAR_MS = 50;
-/** Between two looks at how far away members are. One that is far at two of them is not just slow to start. */
+/**
+ * Interval between checks of the round-trip times. A member must be distant in two consecutive
+ * checks, which rules out a slow start.
+ */
 const DISTANCES_INTERVAL_MS = 5000;
-/** Between two looks at this node's own figures. */
+/** Interval between updates of this node's load metrics. */
 const FIGURES_INTERVAL_MS = 2000;
 
 interface MemberWatchParts {
   readonly platform: Platform;
-  /** This node's record at its start. */
+  /** The node record as it was at startup. */
   readonly record: NodeRecord;
   readonly topology: Topology;
   readonly transport: Transport;
@@ -43,9 +47,9 @@ interface MemberWatchParts {
 }
 
 interface MemberWatchEvents {
-  /** What is believed of a member has changed. */
+  /** Called when a member's gossip status changes. */
   onStatus(nodeId: NodeId, status: Status): void;
-  /** Another node follows a newer map than this one does. */
+  /** Called when another node has a newer cluster map than this node. */
   onNewerEpoch(epoch: LogIndex, from: NodeId): void;
 }
 
@@ -55,7 +59,7 @@ export class MemberWatch {
   readonly #gossip: Gossip;
   #figuresMs = -Infinity;
   #distancesMs = -Infinity;
-  /** Members that were far away at the last look, and whether that has been told. */
+  /** Members that were distant at the last check, and whether the warning has been logged. */
   #far: ReadonlyMap<NodeId, boolean> = new Map();
   #countedRequests = 0;
   #requestsPerSecond = 0;
@@ -80,7 +84,7 @@ export class MemberWatch {
     this.#gossip.setMembers(map.members.map(({ nodeId }) => nodeId), nowMs);
   }
 
-  /** Call at every tick of the node. */
+  /** Advances gossip and the periodic checks. Call on every tick. */
   tick(): void {
     const nowMs = this.#parts.platform.clock.monotonicMs();
     if (nowMs - this.#figuresMs >= FIGURES_INTERVAL_MS) this.#refreshFigures(nowMs);
@@ -88,7 +92,7 @@ export class MemberWatch {
     this.#gossip.tick(nowMs);
   }
 
-  /** Warns once of each member that is far away. */
+  /** Logs one warning for each distant member. */
   #lookAtDistances(nowMs: number): void {
     this.#distancesMs = nowMs;
     const { platform: { log }, topology, transport } = this.#parts;
@@ -126,12 +130,15 @@ export class MemberWatch {
     };
   }
 
-  /** Client requests that came to this node, as it last told the others. */
+  /** Rate of client requests to this node, as last gossiped. */
   get requestsPerSecond(): number {
     return this.#requestsPerSecond;
   }
 
-  /** Takes a datagram that begins with the gossip's byte. Throws CodecError on bytes that no peer sends. */
+  /**
+   * Handles a gossip datagram, including its leading type byte. Throws `CodecError` if it is
+   * malformed.
+   */
   onDatagram(from: NodeId, body: Uint8Array): void {
     this.#gossip.receive(from, decodeEnvelope(body), this.#parts.platform.clock.monotonicMs());
   }
@@ -140,22 +147,25 @@ export class MemberWatch {
     this.#gossip.contact(nodeId);
   }
 
-  /** What gossip says of a member; undefined for this node itself and for nodes that are no members. */
+  /** Returns a member's gossip state, or undefined for this node and for non-members. */
   newsOf(nodeId: NodeId): MemberNews | undefined {
     return this.#gossip.members().find((member) => member.nodeId === nodeId);
   }
 
-  /** Whether this node has a link to the member, or others have heard from it in this life. */
+  /**
+   * Returns whether this node is connected to the member, or gossip has confirmed that it is alive.
+   */
   isReachable(nodeId: NodeId): boolean {
     if (this.#parts.transport.isConnected(nodeId)) return true;
     const news = this.newsOf(nodeId);
-    // Incarnation 0: no member has heard from it yet. A new member that never answers must count as silent.
+    // Incarnation 0 means that nobody has heard from it. A new member that never responds must
+    // count as down.
     return news !== undefined && news.status === "alive" && news.incarnation > 0;
   }
 
   /**
-   * Whether a member has too little disk space for writes, or will soon: by its last report or, for this node, by its
-   * own log.
+   * Returns whether a member is out of disk space or close to it, according to its last report or,
+   * for this node, the WAL.
    */
   isFull(nodeId: NodeId): boolean {
     if (nodeId === this.#parts.record.nodeId) return this.#parts.wal.diskLow;
@@ -169,7 +179,7 @@ export class MemberWatch {
       member: nodeId,
       before,
     });
-    // No member that asked it got an answer.
+    // The member responded to neither direct nor indirect probes.
     if (status === "suspect") peerDoubted(this.#parts.hosting, this.#parts.topology, nodeId);
     this.#events.onStatus(nodeId, status);
   }

@@ -1,5 +1,6 @@
-// How nodes come into the cluster and leave it: control calls in, join loop out, admin verbs. Decides
-// nothing by itself: every change is a command to the meta group.
+// Cluster membership protocol: handles control requests, joins a cluster through seed nodes, admits
+// new nodes and keeps the local cluster map current. Every membership change is proposed to the
+// meta group, which makes the decision.
 
 import { utf8Bytes } from "../../base/bytes.ts";
 import type { LogIndex, NodeId } from "../../base/ids.ts";
@@ -26,9 +27,15 @@ import type { Failure } from "../api_types.ts";
 
 const MAP_FETCH_INTERVAL_MS = 1000;
 const JOIN_INTERVAL_MS = 300;
-/** The replica of the meta group here counts as cut off after this many checks in a row without a leader in reach. */
+/**
+ * Number of consecutive checks without a reachable leader after which the local meta replica is
+ * considered isolated.
+ */
 const CUT_OFF_LOOKS = 3;
-/** So often in a row the newest known map has to leave a starting node out: some members may be behind. */
+/**
+ * Number of consecutive checks in which the map must omit a starting node before it is considered
+ * removed. A single map may be out of date.
+ */
 const REMOVED_LOOKS = 6;
 
 type JoinQuestion = ControlQuestion & { readonly ask: "join" };
@@ -39,16 +46,17 @@ function isRefused(result: MetaResult | Failure): result is Exclude<MetaResult, 
 
 export class Membership {
   readonly #parts: MembershipParts;
-  /** A newer map is being asked for. */
+  /** Whether a request for a newer map is in flight. */
   #fetching = false;
 
   constructor(parts: MembershipParts) {
     this.#parts = parts;
   }
 
-  // ----------------------------------------------------------------------------------- control calls
+  // -------------------------------------------------------------------------------- control
+  // requests
 
-  /** Answers a control call; the transport has checked that the caller holds the secret. Never rejects. */
+  /** Handles a control request, which the transport has already authenticated. Never rejects. */
   async onControl(body: Uint8Array): Promise<Uint8Array> {
     const question = decodeControl<ControlQuestion>(body);
     let answer: ControlAnswer;
@@ -109,9 +117,11 @@ export class Membership {
   }
 
   /**
-   * Another node answers under a member's name: that member's data directory was wiped or lost. A wiped node is a
-   * new node (RULES 7), so the old one is taken out first: at once if the new one has its peer address too, else
-   * when the leader of the meta group counts it as dead. Returns what the new one has to wait for, if anything.
+   * Handles a join request that uses the name of an existing member, whose data directory was
+   * presumably wiped or lost. A wiped node is a new node (invariant: ids-never-reused), so the old
+   * member must be removed first. Removal starts immediately if the new node also has the same peer
+   * address, and otherwise once the meta group's leader considers the old member dead. Returns what
+   * the new node must wait for, if anything.
    */
   async #retireLost(question: JoinQuestion): Promise<string | undefined> {
     const { nodeId, details } = question;
@@ -149,14 +159,14 @@ export class Membership {
     return { ok: true };
   }
 
-  /** See {@linkcode otherLife}. */
+  /** Looks for another process with this node's identity. See {@linkcode otherLife}. */
   otherLife(seeds: readonly Address[]): Promise<Address | undefined> {
     return otherLife(this.#parts, seeds);
   }
 
   // ---------------------------------------------------------------------------------------- joining
 
-  /** Asks `seeds` for admission, one after the other, until one of them has admitted this node. */
+  /** Sends join requests to the seeds in turn until one of them admits this node. */
   async join(seeds: readonly Address[]): Promise<void> {
     let lastReason = "";
     for (let i = 0; !this.#parts.stopping.aborted; i++) {
@@ -184,7 +194,10 @@ export class Membership {
     }
   }
 
-  /** Gossip says that `from` follows a newer map: fetches it, unless this node will learn it by Raft. */
+  /**
+   * Fetches a newer cluster map that gossip reported on `from`, unless this node will receive it
+   * through Raft.
+   */
   async newerMapExists(epoch: LogIndex, from: NodeId): Promise<void> {
     const { topology, keeper } = this.#parts;
     const address = topology.member(from)?.peer;
@@ -204,9 +217,9 @@ export class Membership {
   }
 
   /**
-   * Keeps the map fresh while this node has no replica of the meta group, or one that is cut off. That happens when all
-   * voters' nodes were replaced meanwhile, so that it does not know the leader's address, or when this node was
-   * removed, so that no member talks to it any more.
+   * Polls other nodes for the cluster map while this node has no meta replica or its meta replica
+   * is isolated. A replica is isolated if all voters were replaced while it was down, so that it
+   * lacks the leader's address, or if this node was removed and no member contacts it.
    */
   async followMap(seeds: readonly Address[]): Promise<void> {
     let leaderless = 0;
@@ -218,7 +231,7 @@ export class Membership {
         const own = this.#parts.keeper.record.nodeId;
         const known = topology.map.members.filter((member) => member.nodeId !== own)
           .map((member) => member.peer);
-        // All of them may have moved.
+        // The seeds are included because every member's address may have changed.
         const sources = [...new Set([...known, ...seeds])];
         if (sources.length > 0) await this.#fetchMap(sources[i % sources.length]);
       }
@@ -227,34 +240,36 @@ export class Membership {
   }
 
   /**
-   * Call at a start. Resolves if this data directory belongs to a member that was removed: the newest map that the others
-   * know has left it out for a while.
+   * Resolves if this data directory belongs to a removed member, that is, if the newest known map
+   * keeps omitting it. Otherwise it never resolves. Call at startup.
    */
   async wasRemoved(): Promise<void> {
     const { clock, keeper, stopping, topology } = this.#parts;
     const isOut = () => topology.isKnown && topology.member(keeper.record.nodeId) === undefined;
     for (let looks = 0; looks < REMOVED_LOOKS; looks = isOut() ? looks + 1 : 0) {
       await pause(clock, MAP_FETCH_INTERVAL_MS);
-      // Once it is a member, its removal comes while it runs: it goes on telling clients so.
+      // The node is a member. If it is removed later, it keeps running and reports that to clients.
       if (stopping.aborted || topology.isKnown && !isOut() && hearsMetaLeader(this.#parts)) {
         return await new Promise(() => {});
       }
     }
   }
 
-  /** Whether this node follows the map by a meta replica of its own. */
+  /** Returns whether this node receives the cluster map through its own meta replica. */
   #followsMap(): boolean {
     const meta = this.#parts.hosting.meta();
     return meta !== undefined && meta.replica.serving && meta.machine.map.epoch > 0;
   }
 
-  /** Tells the members where this node is now, and looks for those that have moved. Goes on until the node stops. */
+  /**
+   * Announces this node's addresses, and searches for members that have moved until the node stops.
+   */
   announce(seeds: readonly Address[]): void {
     announce(this.#parts, seeds);
     findMoved(this.#parts, seeds);
   }
 
-  /** Admits the node that listens for peers at `peer` and belongs to no other cluster. */
+  /** Adds the node that listens at `peer` to the cluster, unless it belongs to another cluster. */
   async admit(peer: Address, timeoutMs: number): Promise<Accepted | Failure> {
     const { topology } = this.#parts;
     const answer = await askAddress(this.#parts.transport, peer, { ask: "identity" });

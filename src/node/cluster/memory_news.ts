@@ -1,7 +1,9 @@
-// Which members' memory is short, or full. Each such member says so itself, again and again: to the nodes that lead
-// partitions it holds, which then shorten their watch history, and take no more values once it is full; and to the meta
-// group, which then gives it no replica. What a follower has to hold is settled once its leader proposes it, so the
-// leader has to know before.
+// Propagates memory pressure between nodes, as backpressure from followers to leaders. A follower
+// must apply whatever its leader proposes, so the leader has to know before it proposes.
+//
+// A node that is short of memory repeatedly notifies the leaders of its partitions, which trim
+// their watch history and, once the node is full, reject writes that store values. It also notifies
+// the meta group, which assigns no new replica to a full node.
 
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
@@ -10,16 +12,16 @@ import { encodeMemoryRequest } from "../forward.ts";
 import type { MemoryGuard } from "../hosting/memory_guard.ts";
 import type { NodeParts } from "../routing/node_parts.ts";
 
-/** How a member's memory is, as it says itself; the first two are all that levels below Upkeep know. */
+/** A member's memory pressure. Below `Level.Upkeep`, only `None` and `Full` are sent. */
 export const enum MemoryNeed {
   None = 0,
   Full = 1,
   Short = 2,
 }
 
-/** Between two messages of a member whose memory is short. */
+/** Interval between notifications while a member is short of memory. */
 const TELL_INTERVAL_MS = 500;
-/** A member that has not said so for this long is gone, or what it said since got lost. */
+/** Age at which a notification expires: the member is gone, or its all-clear was lost. */
 const NEWS_MS_MAX = 2_000;
 
 interface MemoryNewsParts extends NodeParts {
@@ -28,9 +30,11 @@ interface MemoryNewsParts extends NodeParts {
 
 export class MemoryNews {
   readonly #parts: MemoryNewsParts;
-  /** What each member that is short of memory said last, and when, monotonic. */
+  /**
+   * The last notification of each member that is short of memory, with its monotonic arrival time.
+   */
   readonly #told = new Map<NodeId, { readonly need: MemoryNeed; readonly atMs: number }>();
-  /** What was said last. */
+  /** The pressure that this node last reported. */
   #said = MemoryNeed.None;
   #nextMs = 0;
 
@@ -38,13 +42,13 @@ export class MemoryNews {
     this.#parts = parts;
   }
 
-  /** A member says how its memory is. */
+  /** Records a member's notification. */
   heard(from: NodeId, need: MemoryNeed): void {
     if (need === MemoryNeed.None) this.#told.delete(from);
     else this.#told.set(from, { need, atMs: this.#parts.clock.monotonicMs() });
   }
 
-  /** Whether a member, this node included, has no memory for more values. */
+  /** Returns whether a member, which may be this node, has no memory for more values. */
   isFull(nodeId: NodeId): boolean {
     if (nodeId === this.#parts.nodeId) return this.#parts.memory.isFull;
     return this.#needOf(nodeId) === MemoryNeed.Full;
@@ -58,17 +62,20 @@ export class MemoryNews {
     return MemoryNeed.None;
   }
 
-  /** Whether another node that holds the partition has no memory for more values. */
+  /**
+   * Returns whether another replica of the partition is on a node that has no memory for more
+   * values.
+   */
   hasFullFollower(partition: PartitionId): boolean {
     return this.#hasFollower(partition, (need) => need === MemoryNeed.Full);
   }
 
-  /** Whether another member is short of memory, as far as this node was told. */
+  /** Whether another member has reported memory pressure. */
   get isSomeoneShort(): boolean {
     return this.#told.size > 0;
   }
 
-  /** Whether another node that holds the partition is short of memory. */
+  /** Returns whether another replica of the partition is on a node that is short of memory. */
   hasShortFollower(partition: PartitionId): boolean {
     return this.#hasFollower(partition, (need) => need !== MemoryNeed.None);
   }
@@ -81,7 +88,7 @@ export class MemoryNews {
       false;
   }
 
-  /** Call once a tick. */
+  /** Sends this node's notification if it has changed or is due again. Call once per tick. */
   tick(): void {
     const { clock, memory, topology, transport, nodeId } = this.#parts;
     const { level } = topology.map;
@@ -91,7 +98,7 @@ export class MemoryNews {
     if (need === this.#said && (need === MemoryNeed.None || nowMs < this.#nextMs)) return;
     this.#said = need;
     this.#nextMs = nowMs + TELL_INTERVAL_MS;
-    // The first release does not know the request.
+    // The first release does not support this request.
     if (level === Level.First) return;
     const body = encodeMemoryRequest(need);
     for (const to of this.#listeners()) {

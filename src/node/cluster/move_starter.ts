@@ -1,5 +1,6 @@
-// What the leader of the meta group plans for the whole cluster: moves of replicas, members that may go, leaders evened
-// out. Every plan is made from the map alone, so a later leader goes on where one stopped.
+// Rebalancer. Runs on the meta group's leader, where it starts replica moves for repairs, drains
+// and balancing, removes members that have finished leaving, and balances leaders. Every plan is
+// computed from the current map, so a later leader continues where this one stopped.
 
 import { META_PARTITION, type NodeId } from "../../base/ids.ts";
 import {
@@ -16,18 +17,24 @@ import type { ClusterHealth } from "./cluster_health.ts";
 import type { LeaderTransfers } from "./leader_transfers.ts";
 import type { NodeParts } from "../routing/node_parts.ts";
 
-/** Between two plans. */
+/** Interval between planning passes. */
 const PLAN_INTERVAL_MS = 500;
-/** For the meta group to commit a command, and for a leader to begin to hand over. Both are tried again. */
+/**
+ * Timeouts for a proposal to the meta group and for starting a leadership transfer. A later pass
+ * retries both.
+ */
 const PROPOSAL_TIMEOUT_MS = 2000;
 const TRANSFER_TIMEOUT_MS = 1000;
 const MOVE_LIMITS = { movesMax: 8, addingPerNodeMax: 2, calmAddingPerNodeMax: 1 };
 /**
- * From one calm move to a node to the next. Taking, sending and loading a snapshot slows everything on a small
- * machine; so it may take a small part of the time only.
+ * Minimum interval between non-urgent moves to the same node. Taking, sending and loading a
+ * snapshot slows a small machine, so such moves may use only a small part of its time.
  */
 const CALM_MOVE_INTERVAL_MS = 2000;
-/** Leaders are evened out only when nothing has changed for this long. */
+/**
+ * Minimum interval between leader balancing passes, which run only while no move is planned or in
+ * progress.
+ */
 const LEADER_BALANCE_INTERVAL_MS = 5000;
 
 interface MoveStarterParts extends NodeParts {
@@ -40,9 +47,9 @@ export class MoveStarter {
   readonly #parts: MoveStarterParts;
   #nextPlanMs = 0;
   #nextLeadersMs = 0;
-  /** Commands of the last plan are on their way. */
+  /** Whether proposals of the last plan are in flight. */
   #planning = false;
-  /** When a calm move to each node was last begun by this node. */
+  /** For each node, the time at which this node last started a non-urgent move to it. */
   readonly #calmMovesMs = new Map<NodeId, number>();
   #ledMeta = false;
   #lastPlan: PlanView | undefined;
@@ -51,17 +58,17 @@ export class MoveStarter {
     this.#parts = parts;
   }
 
-  /** What is yet to be moved; undefined unless this node leads the meta group. */
+  /** The moves that remain to be started. Undefined unless this node leads the meta group. */
   get plan(): PlanView | undefined {
     return this.#lastPlan;
   }
 
-  /** Whether this node leads the meta group and counts the member as dead. */
+  /** Returns whether this node leads the meta group and considers the member dead. */
   isLost(nodeId: NodeId): boolean {
     return this.#lastPlan !== undefined && this.#parts.health.status().dead.has(nodeId);
   }
 
-  /** Call at every tick. */
+  /** Runs a planning pass when one is due. Call on every tick. */
   tick(): void {
     const nowMs = this.#parts.clock.monotonicMs();
     if (nowMs < this.#nextPlanMs) return;
@@ -102,7 +109,7 @@ export class MoveStarter {
       return;
     }
     health.forgetReplaced();
-    // Calm moves pause between one and the next: more may come although none is under way.
+    // Non-urgent moves are spaced out, so more may follow even when none is in progress.
     if (steps.length > 0 || map.partitions.some(({ move }) => move !== undefined)) return;
     if (nowMs >= this.#nextLeadersMs) {
       this.#nextLeadersMs = nowMs + LEADER_BALANCE_INTERVAL_MS;
@@ -110,7 +117,7 @@ export class MoveStarter {
     }
   }
 
-  /** Nodes that a calm move gave a replica within CALM_MOVE_INTERVAL_MS. */
+  /** Returns the nodes that were the target of a non-urgent move within `CALM_MOVE_INTERVAL_MS`. */
   #resting(nowMs: number): ReadonlySet<NodeId> {
     for (const [nodeId, beganMs] of this.#calmMovesMs) {
       if (nowMs - beganMs >= CALM_MOVE_INTERVAL_MS) this.#calmMovesMs.delete(nodeId);

@@ -1,37 +1,47 @@
-// What a node remembers of itself beside its groups: how often it started and which cluster it belongs
-// to. Kept in the node's log, so it is as durable and as checked as everything else there.
+// The node's durable metadata: its ID, its start count and its cluster. The record is stored in the
+// WAL, so it has the same durability and checksums as the Raft logs. Its property names are the
+// stored format.
 
 import type { NodeId } from "../../base/ids.ts";
 import { utf8Bytes, utf8TextOrUndefined } from "../../base/bytes.ts";
 import type { Recovered, Wal } from "../../wal/mod.ts";
 
-/** Kind of this record among the log's node records. */
+/** Type tag of this record among the WAL's node records. */
 const NODE_RECORD_KIND = 1;
 const FORMAT_VERSION = 1;
-/** Further ahead than a wall clock is ever set back. */
+/**
+ * Amount by which the boot nonce jumps after data loss. It exceeds any plausible backward step of a
+ * wall clock.
+ */
 const LOSS_LEAP_MS = 2 ** 40;
 
 export interface NodeRecord {
   readonly nodeId: NodeId;
-  /** Starts so far. */
+  /** Number of times that the node has started. */
   readonly boots: number;
   /**
-   * Tells peers one start of the node from the next: they drop messages of an earlier one (RULES 15). Ascends with each
-   * start, even if a damaged log has lost the last record: it is at least the wall clock, in milliseconds, and leaps
-   * ahead with each damage.
+   * Incarnation number, with which peers drop messages from an earlier process (invariant:
+   * newest-incarnation-wins). It increases with every start even if a damaged WAL lost the last
+   * record, because it is at least the wall clock in milliseconds and jumps ahead with each loss.
    */
   readonly bootNonce: number;
-  /** "" while the node belongs to no cluster. */
+  /** ID of the node's cluster, or "" if it has none. */
   readonly clusterId: string;
-  /** The genesis record as text, on the first nodes of a cluster. */
+  /** The encoded genesis record. Only the initial nodes of a cluster have it. */
   readonly genesis?: string;
-  /** All first nodes were seen to hold the genesis: elections may take place (RULES 8). */
+  /**
+   * Whether all initial nodes have confirmed the genesis record, which allows elections (invariant:
+   * single-genesis).
+   */
   readonly genesisComplete?: boolean;
-  /** This data directory once held every replica that the cluster gave it. Released programs keep the member. */
+  /**
+   * Whether this data directory has at some point held every replica assigned to it. Earlier
+   * releases preserve this field when they rewrite the record.
+   */
   readonly wasWhole?: boolean;
 }
 
-/** The node's record, kept current in its log. */
+/** Reads and updates the node record in the WAL. */
 export class NodeRecordKeeper {
   readonly #wal: Pick<Wal, "putNodeRecord" | "flush">;
   #record: NodeRecord;
@@ -41,7 +51,7 @@ export class NodeRecordKeeper {
     this.#record = record;
   }
 
-  /** Reads the record and counts this start, at `wallMs`; durable when it resolves. */
+  /** Loads the record and durably counts this start. `wallMs` is the current wall-clock time. */
   static async open(
     wal: Pick<Wal, "nodeId" | "putNodeRecord" | "flush">,
     { nodeRecords, losses }: Pick<Recovered, "nodeRecords" | "losses">,
@@ -64,7 +74,7 @@ export class NodeRecordKeeper {
     return this.#record;
   }
 
-  /** Replaces the record; durable when it resolves. */
+  /** Replaces the record, and resolves once it is durable. */
   save(record: NodeRecord): Promise<void> {
     this.#record = record;
     return new Promise((resolve) => {

@@ -1,6 +1,6 @@
-// How members find each other after their addresses have changed. Each start announces where the node is;
-// members that are out of reach are looked for at the addresses that the operator gave. Never admits a node, and
-// does not trust an answer: the handshake of the link proves which member it is.
+// Address discovery for members whose addresses have changed. A node announces its addresses at
+// every start, and searches the seed addresses for members that it cannot reach. Discovery never
+// admits a node and does not trust responses: the connection handshake proves a member's identity.
 
 import { utf8Bytes } from "../../base/bytes.ts";
 import type { LogIndex, NodeId } from "../../base/ids.ts";
@@ -19,27 +19,34 @@ export interface MembershipParts extends NodeParts {
   readonly keeper: NodeRecordKeeper;
   readonly metaProposals: MetaProposals;
   readonly planner: MoveStarter;
-  /** Aborted when the node stops. */
+  /** Signal that aborts when the node stops. */
   readonly stopping: AbortSignal;
 }
 
 const ANNOUNCE_INTERVAL_MS = 1000;
-/** Each announcement that is refused costs the meta group an entry. */
+/**
+ * Retry interval after a rejected announcement. It is long because each attempt costs the meta
+ * group a log entry.
+ */
 const REFUSED_INTERVAL_MS = 10_000;
 const ANNOUNCE_TIMEOUT_MS = 5000;
-/** For a proposal on behalf of another node. */
+/** Timeout for a proposal made on behalf of another node. */
 const RELAY_TIMEOUT_MS = 1500;
-/** After this, no announcement of an earlier start of this node is on its way any more, from afar either. */
+/**
+ * Time after which no announcement from this node's previous process can still be in flight, even
+ * through a relay.
+ */
 const SETTLED_MS = HANDSHAKE_TIMEOUT_MS + RELAY_TIMEOUT_MS;
-/** For the members' answers, and for that of the other process. */
+/** Timeout for each of the two steps of `otherLife`. */
 const OTHER_LIFE_MS = 1000;
 const LOOK_INTERVAL_MS = 1000;
 const LOOK_INTERVAL_MS_MAX = 5000;
 
 /**
- * The address at which another process answers as this node, if there is one: it runs on a copy of this data directory.
- * Call before the replicas start: two processes that vote under one id can lose what was acknowledged. Members are
- * asked for this node's address in the map; if nothing answers there, there is no other process.
+ * Returns the address of another process that has this node's ID, which means that it runs on a
+ * copy of this data directory. Call before the replicas start: two processes that vote under one ID
+ * can lose acknowledged writes. The function asks the seeds for this node's address in the cluster
+ * map, and then asks that address for its identity.
  */
 export async function otherLife(
   parts: MembershipParts,
@@ -55,7 +62,7 @@ export async function otherLife(
     const peer = members.find((member) => member.nodeId === nodeId)?.peer;
     if (peer !== undefined) places.set(peer, Math.max(epoch, places.get(peer) ?? 0));
   });
-  // A map that can't be read here is skipped.
+  // A map that cannot be decoded is skipped.
   await Promise.race([Promise.allSettled(asking), pause(clock, OTHER_LIFE_MS)]);
   const newest = [...places].toSorted(([, a], [, b]) => b - a)[0]?.[0];
   if (newest === undefined) return undefined;
@@ -63,16 +70,18 @@ export async function otherLife(
     askAddress(parts.transport, newest, { ask: "identity" }).then((answer) => answer?.identity),
     pause(clock, OTHER_LIFE_MS),
   ]);
-  // The address may lead to this very process; and its own, where that is a name, to another one.
+  // Compare nonces, not addresses: another address may reach this process, and this node's own host
+  // name may reach another.
   const isOther = identity?.nodeId === nodeId && identity.bootNonce !== undefined &&
     identity.bootNonce !== bootNonce;
   return isOther ? newest : undefined;
 }
 
 /**
- * Tells the meta group where this node is, even if the map here says the same: that map may be older than the last
- * move. Repeats it once if the map shows something else a moment later. Not more often: two processes with one identity
- * would go on for ever.
+ * Proposes this node's addresses to the meta group, even if the local map already has them, because
+ * that map may be out of date. Repeats the announcement once if the map differs shortly afterwards.
+ * It stops there because two processes with one ID would otherwise overwrite each other
+ * indefinitely.
  */
 export async function announce(parts: MembershipParts, seeds: readonly Address[]): Promise<void> {
   const { clock, details, topology } = parts;
@@ -106,8 +115,9 @@ export async function announce(parts: MembershipParts, seeds: readonly Address[]
 }
 
 /**
- * The answer to a proposal comes over a link that the other node dials. While the others dial an old address, this node
- * announces itself by calls, which are answered on the same connection.
+ * Announces this node through control requests while it cannot reach the meta group's leader. The
+ * response to a proposal arrives on a connection that the other node dials, which fails while that
+ * node has an old address. A control response uses the request's own connection.
  */
 async function announceByCalls(
   parts: MembershipParts,
@@ -131,14 +141,17 @@ async function announceByCalls(
   }
 }
 
-/** Whether the leader of the meta group is known, and there are links with its node, both ways. */
+/** Returns whether the meta group's leader is known and connected in both directions. */
 export function hearsMetaLeader({ keeper, leaders, transport }: MembershipParts): boolean {
   const leader = leaders.metaLeader();
   if (leader === keeper.record.nodeId) return true;
   return leader !== undefined && transport.isUp(leader) && transport.isHeard(leader);
 }
 
-/** A member says where it is: it is dialled there at once, and the meta group is told. */
+/**
+ * Handles a member's announcement: dials the new address immediately and proposes it to the meta
+ * group.
+ */
 export async function takeAnnouncement(
   parts: MembershipParts,
   nodeId: NodeId,
@@ -154,8 +167,9 @@ export async function takeAnnouncement(
 }
 
 /**
- * While a member is out of reach, asks at `seeds` which nodes answer there, and dials those that are members. After a
- * cluster has moved as a whole, the map can only be corrected once enough of its members are linked again.
+ * While a member is unreachable, asks each seed address for its identity and dials the members that
+ * it finds. After all addresses of a cluster have changed, the map can be corrected only once a
+ * quorum has reconnected in this way.
  */
 export async function findMoved(parts: MembershipParts, seeds: readonly Address[]): Promise<void> {
   const { clock, topology } = parts;

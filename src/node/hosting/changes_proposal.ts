@@ -1,4 +1,6 @@
-// Changes of one partition that one request brought: one proposal, one answer. Owns the outcome of each.
+// A batch of independent writes to one partition, proposed together and acknowledged with one
+// response. The batch may be split over several log entries, so this class tracks the outcome of
+// each write.
 
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import type { SharedResults } from "../../replica/machine.ts";
@@ -7,7 +9,7 @@ import type { Applied, Store } from "../../store/mod.ts";
 import { busy, failure, proposalFailure } from "../failure.ts";
 import type { ChangesAnswer, Failure, WriteAnswer } from "../api_types.ts";
 
-/** Neighbouring changes that ended together. */
+/** A run of consecutive writes that completed together. */
 interface Ended {
   readonly end: number;
   readonly answerAt: (place: number) => WriteAnswer | Failure;
@@ -15,23 +17,23 @@ interface Ended {
 
 export interface ChangesParts {
   readonly partition: PartitionId;
-  /** Each after its length, their partition time set. */
+  /** The encoded writes, each prefixed with its length and stamped with the partition time. */
   readonly data: Uint8Array;
   readonly count: number;
   readonly shares: boolean;
   readonly deadlineMs: number;
   readonly store: Store;
-  /** Called once; with a failure if that holds for all of them. */
+  /** Called once, with a failure if all writes failed. */
   settle(answer: ChangesAnswer | Failure): void;
 }
 
 export class ChangesProposal implements Changes<Applied | undefined>, ChangesAnswer {
   readonly ok = true;
   readonly #parts: ChangesParts;
-  /** In order. */
+  /** Completed runs, ordered by position in the batch. */
   readonly #ended: Ended[] = [];
   #left: number;
-  /** One of unknown outcome, if there is any. */
+  /** The failure to report for the batch. One with an unknown outcome takes precedence. */
   #failure: Failure | undefined;
   #failedCount = 0;
 
@@ -80,7 +82,10 @@ export class ChangesProposal implements Changes<Applied | undefined>, ChangesAns
     this.#end(first, count, () => answer);
   }
 
-  /** One failure if none of the changes is known to be done, however many entries they came into. */
+  /**
+   * The response: a single failure if every write failed, even across several entries, and
+   * otherwise the individual results.
+   */
   get #answer(): ChangesAnswer | Failure {
     return this.#failedCount === this.count ? this.#failure! : this;
   }

@@ -1,22 +1,31 @@
-// The parts of a transaction over several partitions come to a node one after the other, within a fraction of a ms: the
-// votes, and later what settles them. Synced as they come, the last part would wait for the sync of the first, twice in
-// each transaction. So the log waits for all parts that this node is to have. Owns how long, and when it is not worth it.
+// Sync coalescing for two-phase commit: delays the WAL flush by up to 1 ms so that all records of
+// one phase of a transaction on this node share an fsync.
+//
+// A node often hosts several participants of a transaction, and their records arrive less than a
+// millisecond apart. Flushing on the first record would make the others wait for a second fsync, in
+// both the prepare and the commit phase.
+//
+// There is no delay if unrelated records are pending, an fsync is already running, or a recent
+// delay timed out. This affects latency only, not durability.
 
 import type { PartitionId } from "../../base/ids.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import { attemptText, isSettling, type PartHead, partHeadOf } from "../../store/mod.ts";
 import type { Wal } from "../../wal/mod.ts";
 
-/** Longest that a sync waits for another part. */
+/** Maximum time that a flush waits for another participant's record. */
 const WAIT_MS_MAX = 1;
-/** After a wait in vain so many transactions are not waited for: some ask one partition after the other. */
+/**
+ * Number of flushes, counting the current one, that do not wait after a timeout. Some coordinators
+ * prepare one partition at a time.
+ */
 const SKIPPED = 2;
-/** Transactions that are remembered until they are settled. */
+/** Maximum number of unresolved transactions that are tracked. */
 const KNOWN_MAX = 1000;
 
-/** What has come here of a transaction. */
+/** Counts of a transaction's prepare and commit records that have reached this node. */
 interface Parts {
-  /** Partitions of it that are here. */
+  /** Number of the transaction's participants on this node. */
   readonly count: number;
   votes: number;
   settled: number;
@@ -27,9 +36,9 @@ export class Companions {
   readonly #wal: Pick<Wal, "flush" | "isSyncing">;
   readonly #isHere: (partition: PartitionId) => boolean;
   readonly #known = new Map<string, Parts>();
-  /** Transactions of which a part waits for the next sync, and others are still to come. */
+  /** Transactions that have a record waiting for the next flush and more records to come. */
   readonly #awaited = new Set<string>();
-  /** Something else waits for the next sync. */
+  /** Whether an unrelated record is waiting for the next flush. */
   #isMixed = false;
   #skips = 0;
   #timer: TimerHandle | undefined;
@@ -44,7 +53,10 @@ export class Companions {
     this.#isHere = isHere;
   }
 
-  /** Call with all entries that a replica here appends; none: something else goes into the log. */
+  /**
+   * Records the entries that a local replica appends. An empty list stands for any other WAL
+   * record.
+   */
   appended(entries: readonly { readonly data: Uint8Array }[]): void {
     if (entries.length === 0) this.#isMixed = true;
     for (const { data } of entries) {
@@ -79,10 +91,10 @@ export class Companions {
     else if (number === count) this.#awaited.delete(id);
   }
 
-  /** Has the log written and synced, at once or in a moment. */
+  /** Flushes and syncs the WAL, either immediately or within `WAIT_MS_MAX`. */
   flush(): void {
     const isWorth = this.#awaited.size > 0 && !this.#isMixed && this.#skips === 0;
-    // What comes during a sync goes with the next one, which begins at its end.
+    // Records that arrive during a sync already share the next one, which starts when it ends.
     if (!isWorth || this.#wal.isSyncing) return this.#sync();
     this.#timer ??= this.#clock.setTimer(WAIT_MS_MAX, () => {
       this.#skips = SKIPPED;

@@ -1,4 +1,4 @@
-// The replicas that the genesis record gives to one of a cluster's first nodes.
+// Creates the replicas that the genesis record assigns to an initial node of a cluster.
 
 import type { NodeId } from "../../base/ids.ts";
 import {
@@ -13,13 +13,16 @@ import type { Wal } from "../../wal/mod.ts";
 import { SharedGroupLog } from "../../replica/group_files.ts";
 import type { RecoveredReplica } from "./recovered_replica.ts";
 
-/** Whether the replica is as the genesis made it. */
+/** Returns whether the replica is still in its initial state. */
 export function isNewborn({ hardState, snapshot, entries, damage }: RecoveredReplica): boolean {
   return damage === null && entries.length === 0 && snapshot.index === GENESIS_INDEX &&
     hardState.term === 1;
 }
 
-/** Creates a node's replicas of the genesis, except those that are `present`; one sync for all of them. */
+/**
+ * Creates this node's initial replicas, except those that are `present` or were deleted. They share
+ * one sync.
+ */
 export function createFirstReplicas(
   genesis: Genesis,
   present: readonly RecoveredReplica[],

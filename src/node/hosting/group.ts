@@ -1,4 +1,4 @@
-// One hosted replica and what belongs to it on this node.
+// Types for the replicas that a node hosts, each with its state machine and snapshot files.
 
 import type { PartitionId, ReplicaId } from "../../base/ids.ts";
 import type { MetaMachine, MetaResult } from "../../partition/mod.ts";
@@ -13,7 +13,7 @@ interface HostedBase {
   readonly snapshots: SharedGroupSnapshots;
 }
 
-/** A data partition's replica. */
+/** A replica of a data partition. */
 export interface HostedData extends HostedBase {
   readonly kind: "data";
   // deno-lint-ignore no-explicit-any -- the driver is generic in what its machine returns
@@ -22,14 +22,17 @@ export interface HostedData extends HostedBase {
   readonly data: DataPartition;
 }
 
-/** The meta group's replica. */
+/** A replica of the meta group. */
 export interface HostedMeta extends HostedBase {
   readonly kind: "meta";
   readonly replica: Replica<MetaResult>;
   readonly machine: MetaMachine;
 }
 
-/** A replica whose log lost acknowledged data: it only waits to be replaced (RULES 4). */
+/**
+ * A replica whose log lost acknowledged data. It does not run, and waits to be replaced (invariant:
+ * damaged-replica-never-votes).
+ */
 interface HostedDamaged extends HostedBase {
   readonly kind: "damaged";
   readonly reason: string;

@@ -1,4 +1,5 @@
-// One group's way to its replicas on other nodes: finds the node of each, and puts messages and snapshots on its link.
+// Transport adapter for one Raft group: maps replica IDs to nodes, and sends messages and snapshots
+// to them.
 
 import type { PartitionId, ReplicaId } from "../../base/ids.ts";
 import type { Message } from "../../raft/mod.ts";

@@ -1,5 +1,6 @@
-// Has partitions that are led here shorten their watch history while memory is short, on this node or on a follower's:
-// before writes are refused for want of it.
+// Frees memory by trimming the watch history of the partitions that this node leads, when this node
+// or a follower is short of memory. Trimming starts before writes have to be rejected (invariant:
+// release-memory-before-rejecting).
 
 import {
   HISTORY_BYTES_SHORT,
@@ -11,13 +12,13 @@ import type { PartitionId } from "../../base/ids.ts";
 import type { Hosting } from "./hosting.ts";
 import type { MemoryGuard } from "./memory_guard.ts";
 
-/** Partitions that begin with it at a time: each costs an entry and a sync. */
+/** Maximum number of partitions trimmed per pass. Each costs a log entry and a sync. */
 const BEGUN_MAX = 32;
 
 interface HistoryTrimmingParts {
   readonly hosting: Hosting;
   readonly memory: MemoryGuard;
-  /** Whether another node that holds the partition is short of memory. */
+  /** Returns whether another replica of the partition is on a node that is short of memory. */
   readonly hasShortFollower: (partition: PartitionId) => boolean;
 }
 
@@ -28,7 +29,7 @@ export class HistoryTrimming {
     this.#parts = parts;
   }
 
-  /** Call when memory is short somewhere, again and again. */
+  /** Runs one trimming pass. Call repeatedly while any node is short of memory. */
   run(): void {
     const { hosting, memory, hasShortFollower } = this.#parts;
     let begun = 0;

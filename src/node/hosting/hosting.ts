@@ -1,5 +1,6 @@
-// Which replicas live on this node: starts those of the log, creates and deletes others as the applied map says
-// (RULES 10). It must never run a replica that the map did not name, nor delete one before the map says that it is out.
+// Replica manager: starts the replicas found in the WAL, and then creates and deletes replicas to
+// match the cluster map (invariant: map-is-desired-state). It must never create a replica that the
+// map does not name, or delete one before the map has removed it.
 
 import {
   type LogIndex,
@@ -42,29 +43,32 @@ interface HostingParts {
   readonly transport: Transport;
   readonly config: NodeConfig;
   readonly nodeId: NodeId;
-  /** A part of the log is damaged that may have named groups of which nothing is left. */
+  /** Whether a damaged part of the WAL may have held replicas of which no trace remains. */
   readonly mayHaveLostGroups: boolean;
-  /** Why a client's write may not enter a partition's log now. */
+  /** Admission control for client writes. */
   readonly refusal: Admission;
   readonly isMemoryShort: () => boolean;
   readonly observer: ReplicaObserver;
 }
 
 export class Hosting {
-  /** Sends the replicas' snapshots to other nodes, and receives theirs. */
+  /** Sends and receives the replicas' snapshots. */
   readonly snapshotTransfers: SnapshotTransfers;
   /** The views that snapshot scans read on this node. */
   readonly moments: KeptMoments;
   readonly #parts: HostingParts;
   readonly #opener: ReplicaOpener;
-  /** The genesis record, if this is one of the first nodes. */
+  /** The genesis record, if this is an initial node. */
   #genesis: Genesis | undefined;
   readonly #hosted = new Map<PartitionId, Hosted>();
-  /** The replicas that other parts of the node may use: none before all are loaded. */
+  /** The replicas visible to other components. Empty until all replicas are loaded. */
   #loaded: ReadonlyMap<PartitionId, Hosted> = new Map();
   #isLoaded = false;
   #stopped = false;
-  /** Replicas being deleted; a new one of the same partition waits for them. */
+  /**
+   * Partitions whose replica is being created or deleted. No other replica of them starts until
+   * that is done.
+   */
   readonly #deleting = new Set<PartitionId>();
   readonly #lost: LostRecords;
 
@@ -84,7 +88,7 @@ export class Hosting {
     this.#lost = new LostRecords(parts.mayHaveLostGroups);
   }
 
-  /** All replicas that the log knew are loaded. Until then this node seems to have none. */
+  /** Whether all replicas in the WAL are loaded. Until then the node appears to have none. */
   get isLoaded(): boolean {
     return this.#isLoaded;
   }
@@ -93,7 +97,7 @@ export class Hosting {
     return this.#loaded.get(partition);
   }
 
-  /** The state of every data partition here. */
+  /** Yields the store of every local data replica. */
   *stores(): Generator<readonly [PartitionId, Store]> {
     for (const hosted of this.#loaded.values()) {
       if (hosted.kind === "data") yield [hosted.partition, hosted.machine.store];
@@ -117,8 +121,8 @@ export class Hosting {
   // -------------------------------------------------------------------------------------- starting
 
   /**
-   * Starts the replicas that the log knows; those of the genesis, if this is one of the first nodes, on the very first
-   * start. Then goes by the map.
+   * Starts the replicas recovered from the WAL, creates the initial replicas on an initial node's
+   * first start, and then reconciles with the cluster map.
    */
   async start(
     genesis: Genesis | undefined,
@@ -126,15 +130,17 @@ export class Hosting {
   ): Promise<void> {
     this.#genesis = genesis;
     const replicas = [...recovered];
-    // A first start that was cut short may have created some of them; none of those has taken part in its group yet.
+    // An interrupted first start may have created some of them, but none has taken part in its
+    // group yet.
     if (genesis !== undefined && !this.#parts.mayHaveLostGroups && recovered.every(isNewborn)) {
       replicas.push(...await createFirstReplicas(genesis, recovered, this.#parts));
     }
     for (const { group, replicaId, damage } of replicas) {
-      // The lost part of the log may have held the successor of a damaged replica.
+      // A damaged replica proves nothing, because the lost part of the WAL may have held its
+      // successor.
       if (replicaId !== NONE && damage === null) this.#lost.account(group);
     }
-    // The meta group first: the others' links go by its map.
+    // The meta group starts first, because the other groups need its map to reach their peers.
     replicas.sort((a, b) => a.group - b.group);
     for (const replica of replicas) await this.#open(replica);
     if (this.#stopped) return;
@@ -146,7 +152,7 @@ export class Hosting {
     }
   }
 
-  /** Starts one replica: loads its state from the newest snapshot, then applies the log's entries. */
+  /** Starts one replica from its latest snapshot and its log entries. */
   async #open(recovered: RecoveredReplica): Promise<void> {
     const hosted = await this.#opener.open(recovered, this.#genesis);
     this.#hosted.set(hosted.partition, hosted);
@@ -160,14 +166,14 @@ export class Hosting {
   // -------------------------------------------------------------------------------- following the map
 
   /**
-   * Whether the log may have lost whole replicas, and the newest map, which tells which, is not known yet: see
-   * {@linkcode Hosting.mapWasAt}.
+   * Whether the WAL may have lost entire replicas, and the current map, which shows which ones, is
+   * not known yet. See {@linkcode Hosting.mapWasAt}.
    */
   get awaitsNewestMap(): boolean {
     return !this.#lost.isKnown;
   }
 
-  /** The newest map had `epoch` at some moment since this node started. */
+  /** Records that `epoch` was the cluster's current epoch at some time since this node started. */
   mapWasAt(epoch: LogIndex): void {
     if (!this.#isLoaded) return;
     this.#lost.mapWasAt(epoch);
@@ -175,8 +181,8 @@ export class Hosting {
   }
 
   /**
-   * Creates and deletes replicas as `map` says, and follows its level. Call after every change of the map. Does
-   * nothing before all replicas are loaded.
+   * Creates and deletes replicas to match `map`, and propagates its feature level. Call after every
+   * change of the map. Does nothing until all replicas are loaded.
    */
   reconcile(map: ClusterMap): void {
     if (!this.#isLoaded) return;
@@ -190,7 +196,8 @@ export class Hosting {
     for (const hosted of [...this.#hosted.values()]) {
       const replaced = wanted.get(hosted.partition);
       if (hosted.replicaId === NONE) {
-        // The lost replica's id is not known. It may be the one that the map names, which then must not begin anew.
+        // The lost replica's ID is unknown. It may be the one in the map, which therefore must not
+        // restart empty.
         if (replaced !== undefined && this.#lost.isKnown) {
           this.#giveUp(hosted.partition, replaced);
         }
@@ -202,7 +209,7 @@ export class Hosting {
       }
     }
     for (const { partition, replicaId } of here) {
-      // The first map after a restart may be old, and name replicas that were deleted since.
+      // The first map after a restart may be old, and name replicas that have since been deleted.
       if (wal.isDeleted(partition, replicaId)) continue;
       if (this.#hosted.has(partition) || this.#deleting.has(partition)) continue;
       if (this.#lost.isNew(partition)) this.#createEmpty(partition, replicaId);
@@ -214,8 +221,9 @@ export class Hosting {
   }
 
   /**
-   * Marks a replica as damaged whose record the log has lost, or may have. It never votes again, not after a restart
-   * either, and waits to be replaced (RULES 4).
+   * Marks a replica as damaged because the WAL has, or may have, lost its data. The replica never
+   * votes again, even after a restart, and waits to be replaced (invariant:
+   * damaged-replica-never-votes).
    */
   #giveUp(
     partition: PartitionId,
@@ -235,10 +243,14 @@ export class Hosting {
     scheduler.schedule();
   }
 
-  /** Replicas that the map names here but that can't run: they are damaged, or were deleted for being so. */
+  /**
+   * Returns the replicas that the map assigns to this node but that cannot run, because they are
+   * damaged or were deleted for that reason.
+   */
   unusable(): { readonly partition: PartitionId; readonly replicaId: ReplicaId }[] {
     const { topology, nodeId, wal } = this.#parts;
-    // Reported earlier, a replica would get a successor under an id that the lost part of the log may have held.
+    // An earlier report could give a replica a successor with an ID that the lost part of the WAL
+    // already held.
     if (!this.#lost.isKnown) return [];
     return topology.index.hostedBy(nodeId).filter(({ partition, replicaId }) => {
       const hosted = this.#hosted.get(partition);
@@ -248,11 +260,11 @@ export class Hosting {
     });
   }
 
-  /** Creates a replica that gets its whole state from its leader. */
+  /** Creates an empty replica, which will receive its state from the leader. */
   #createEmpty(group: PartitionId, replicaId: ReplicaId): void {
     const { wal, platform, scheduler } = this.#parts;
     platform.log.log("info", "replica created", { partition: group, replicaId });
-    this.#deleting.add(group); // blocks the partition here until the new replica is durable
+    this.#deleting.add(group); // reserves the partition until the new replica is durable
     wal.createGroup(group, replicaId, () => {
       const recovered: RecoveredReplica = {
         group,
@@ -283,7 +295,7 @@ export class Hosting {
     platform.log.log("info", "replica deleted", { partition, replicaId });
     this.#end(hosted);
     this.#deleting.add(partition);
-    // The tombstone first: after a crash in between, the files that are left are never read.
+    // The tombstone is written first, so files left behind by a crash are never read.
     wal.removeGroup(partition, replicaId, () => {
       store.removeGroup(partition);
       this.#deleting.delete(partition);
@@ -294,7 +306,10 @@ export class Hosting {
 
   // ------------------------------------------------------------------------------------------ input
 
-  /** A Raft message from a peer. Those for replicas that are not here (any more) are dropped. */
+  /**
+   * Delivers a Raft message from a peer. Messages for replicas that are not on this node are
+   * dropped.
+   */
   onRaft(partition: PartitionId, message: Message, wallMs: number): void {
     const hosted = this.#loaded.get(partition);
     if (hosted === undefined || hosted.kind === "damaged") return;
@@ -316,7 +331,7 @@ export class Hosting {
     }
   }
 
-  /** Whether all groups here sleep. */
+  /** Whether all groups on this node are quiesced. */
   get isAtRest(): boolean {
     return this.#isLoaded &&
       this.#loaded.values().every((hosted) => hosted.kind === "damaged" || hosted.replica.asleep);

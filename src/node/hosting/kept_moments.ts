@@ -1,9 +1,10 @@
-// Keeps the copy-on-write views of partitions that snapshot scans read page by page (RULES 109), and
-// bounds their number, lifetime and memory. A view holds the memory of records replaced since it was taken.
+// Pinned views: the copy-on-write clones of partitions that snapshot scans read page by page
+// (invariant: pinned-views). This module bounds their number, lifetime and memory. A view retains
+// the records that were replaced after it was taken.
 //
 // A snapshot is pinned until its scan releases it. A released snapshot no longer counts against any
-// limit, but stays readable until its room is needed, because a client may retry the last page, read
-// the items of a long value on that page, or resume a scan that it abandoned.
+// limit, but stays readable until it has to be evicted, because a client may retry the last page,
+// read the items of a large collection on that page, or resume a scan that it abandoned.
 
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import {
@@ -102,7 +103,7 @@ export class KeptMoments {
     if (snapshot !== undefined) snapshot.isPinned = false;
   }
 
-  /** Frees a view at once. */
+  /** Frees a view immediately. */
   drop(moment: string, partition: PartitionId): void {
     const views = this.#snapshots.get(moment)?.views;
     const view = views?.get(partition);

@@ -1,13 +1,15 @@
-// Finds out by a leader's message that a replica lacks what it has acknowledged: an older copy of its data directory
-// was put in place, or its disk lost a part of the log unnoticed. Pure.
+// Detects, from a leader's message, that a replica's log has lost acknowledged entries. This
+// happens if an old copy of the data directory was restored, or the disk silently lost part of the
+// WAL (invariant: lost-log-is-damage).
 
 import type { LogIndex, Term } from "../../base/ids.ts";
 import { type Message, MessageType } from "../../raft/mod.ts";
 
 /**
- * Whether the log lacks entries that the leader knows this replica to hold. The commit index of a heartbeat goes no
- * further than what the replica has acknowledged in that term, and committed entries are never taken back: so late
- * and repeated messages tell the same. A message of an earlier term is left to the core, which ignores it.
+ * Returns whether the log lacks entries that the replica has acknowledged to the leader. A
+ * heartbeat's commit index never exceeds what the replica acknowledged in that term, and committed
+ * entries are never truncated, so delayed and duplicated messages cause no false positive. Messages
+ * from earlier terms are left to the Raft core, which ignores them.
  */
 export function hasLostAcknowledged(
   { term, lastIndex }: { readonly term: Term; readonly lastIndex: LogIndex },

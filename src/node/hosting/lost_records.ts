@@ -1,54 +1,62 @@
-// What a damaged part of the log may have hidden: whole replicas, of which nothing is left. One of them must never begin
-// anew under its old id, since it would forget its votes and what it acknowledged (RULES 4). So until it is known
-// which replicas the log can have held, none begins in their partitions.
+// Guards against recreating a replica that a damaged part of the WAL may have erased completely.
+// Such a replica must never restart empty under its old ID, because it would forget its votes and
+// its acknowledged entries (invariant: damaged-replica-never-votes). No replica of a partition is
+// created until it is known which one the WAL can have held.
 
 import type { LogIndex, PartitionId, ReplicaId } from "../../base/ids.ts";
 import type { ClusterMap } from "../../partition/mod.ts";
 
 export class LostRecords {
   readonly #mayHaveLostGroups: boolean;
-  /** Partitions of which it is known what the log held: any replica that comes later is new. */
+  /** Partitions for which the WAL's last replica is known, so that any later replica is new. */
   readonly #accounted = new Set<PartitionId>();
-  /** The map's newest epoch at some moment since this node started, where one was asked for. */
+  /** An epoch that was current at some time since this node started, once one is known. */
   #newestEpoch: LogIndex | undefined;
   #isKnown: boolean;
-  /** The log need not keep any more that it may have lost replicas. */
+  /** Whether the WAL no longer has to record that it may have lost replicas. */
   #isSettled: boolean;
 
-  /** @param mayHaveLostGroups a part of the log is damaged that may have named groups of which nothing is left */
+  /**
+   * @param mayHaveLostGroups whether a damaged part of the WAL may have held replicas of which no
+   * trace remains
+   */
   constructor(mayHaveLostGroups: boolean) {
     this.#mayHaveLostGroups = mayHaveLostGroups;
     this.#isKnown = !mayHaveLostGroups;
     this.#isSettled = !mayHaveLostGroups;
   }
 
-  /** Whether a map has shown which replicas the log can have held. */
+  /** Whether a current map has shown which replicas the WAL can have held. */
   get isKnown(): boolean {
     return this.#isKnown;
   }
 
-  /** The newest map had `epoch` at some moment since this node started. */
+  /** Records that `epoch` was the cluster's current epoch at some time since this node started. */
   mapWasAt(epoch: LogIndex): void {
     this.#newestEpoch ??= epoch;
   }
 
-  /** It is known which replica of the partition the log held last. */
+  /** Records that the WAL's last replica of the partition is known. */
   account(partition: PartitionId): void {
     this.#accounted.add(partition);
   }
 
-  /** Whether a replica of the partition that the map wants here can't have been in the log before. */
+  /**
+   * Returns whether a replica that the map assigns here is certain not to have been in the WAL
+   * before.
+   */
   isNew(partition: PartitionId): boolean {
     return !this.#mayHaveLostGroups || this.#accounted.has(partition);
   }
 
   /**
-   * Learns from `map`, if it was the newest one since this node started: then it names every replica that a lost part
-   * of the log can have held, or a later one. Where it names none here, or the one that is here, all that comes after
-   * is new.
+   * Uses `map` if it is at least as new as an epoch that was current since this node started. Such
+   * a map names every replica that the lost part of the WAL can have held, or its successor. If it
+   * assigns no replica of a partition to this node, or the one that is present, every later replica
+   * of that partition is new.
    *
-   * @param wanted replicas that the map names on this node
-   * @param present replicas that are here
+   * @param wanted the replicas that the map assigns to this node
+   * @param present the replicas on this node
    */
   learnFrom(
     map: ClusterMap,
@@ -66,9 +74,9 @@ export class LostRecords {
   }
 
   /**
-   * True once, when the fate of every replica is known that the log can have lost.
+   * Returns true exactly once, when every replica that the WAL may have lost is accounted for.
    *
-   * @param partitions those of which the map names a replica on this node
+   * @param partitions the partitions that the map assigns to this node
    */
   settles(partitions: Iterable<PartitionId>): boolean {
     if (this.#isSettled || !this.#isKnown) return false;

@@ -1,5 +1,6 @@
-// Keeps a node from running out of memory: measures the stores and the process, and at the limit refuses writes that
-// store values, before they enter a log. Never holds up entries of a log: every replica applies all of them.
+// Memory-based admission control. Measures the stores and the process and, at the limit, rejects
+// writes that store values before they are proposed. It never delays committed entries, which every
+// replica must apply.
 
 import type { PartitionId } from "../../base/ids.ts";
 import {
@@ -18,28 +19,35 @@ import { failure } from "../failure.ts";
 import type { Failure } from "../api_types.ts";
 import type { MemoryState } from "../meters.ts";
 
-/** Between two measurements, unless much is written in between. */
+/** Interval between measurements, unless a large volume of writes triggers one earlier. */
 const LOOK_INTERVAL_TICKS = 5;
-/** Part of the limit that may be written between two measurements. */
+/** Fraction of the limit that may be written before another measurement is forced. */
 const LOOK_SHARE = 1 / 64;
-/** Bytes of records that are tidied in one partition after each measurement: a millisecond's work at most. */
+/** Bytes of records compacted per partition after a measurement, which takes at most 1 ms. */
 const TIDY_SIZE_BYTES = 1024 * 1024;
 /**
- * Between two garbage collections because memory is full: each stops the node for some ms. Begins at the minimum, also
- * whenever keys are deleted, and doubles up to the maximum.
+ * Bounds of the interval between forced garbage collections, each of which pauses the node for
+ * several milliseconds. The interval doubles after each collection, and returns to the minimum when
+ * keys are deleted.
  */
 const RELEASE_INTERVAL_MS_MIN = 2_000;
 const RELEASE_INTERVAL_MS_MAX = 60_000;
-/** The same after much garbage has come since: a part of the limit beyond what the last collection left. */
+/**
+ * The shorter interval used once garbage has grown by `GARBAGE_SHARE` of the limit since the last
+ * collection.
+ */
 const RELEASE_INTERVAL_MS_BUSY = 250;
 const GARBAGE_SHARE = 1 / 16;
-/** Between two times that the allocator gives back what it keeps, which stops the node as well. */
+/**
+ * Minimum interval between returning the allocator's free memory to the system, which also pauses
+ * the node.
+ */
 const TRIM_INTERVAL_MS = 5_000;
 
-/** A store as the guard sees it. */
+/** The part of a store that the guard uses. */
 interface GuardedStore {
   readonly sizeBytes: number;
-  /** Part of a partition's largest size that is in use, 0 to 1. */
+  /** Fraction of a partition's maximum size that is in use, from 0 to 1. */
   readonly fill: number;
   tidy(sizeBytes: number): void;
 }
@@ -48,12 +56,14 @@ interface MemoryGuardParts {
   readonly clock: Clock;
   readonly log: Log;
   readonly process: Process;
-  /** The configured limit; undefined: a share of the machine's memory, where that is known. */
+  /**
+   * The configured limit. If undefined, it is a share of the machine's memory, if that is known.
+   */
   readonly maxBytes: number | undefined;
   readonly hosting: { stores(): Iterable<readonly [PartitionId, GuardedStore]> };
-  /** Called when memory is short: after each measurement that finds so. */
+  /** Called after each measurement that finds memory short. */
   readonly makeRoom: () => void;
-  /** Whether another node that would have to hold what the partition takes has no room for it. */
+  /** Returns whether another replica of the partition is on a node whose memory is full. */
   readonly hasFullFollower: (partition: PartitionId) => boolean;
 }
 
@@ -65,7 +75,7 @@ export class MemoryGuard {
   #isFull = false;
   #fill = 0;
   #memoryFill = 0;
-  /** Replicas for which the limit was last found to be too small. */
+  /** Number of replicas at the last warning that the limit is too small. */
   #toldReplicas = 0;
   #ticks = 0;
   #offeredBytes = 0;
@@ -73,7 +83,7 @@ export class MemoryGuard {
   #releasedMs = -Infinity;
   #trimmedMs = -Infinity;
   #releaseIntervalMs = RELEASE_INTERVAL_MS_MIN;
-  /** What was in use beside data when garbage was last collected: no garbage. */
+  /** Memory in use other than data after the last collection, which is therefore not garbage. */
   #keptBytes = 0;
 
   constructor(parts: MemoryGuardParts) {
@@ -83,17 +93,17 @@ export class MemoryGuard {
     this.#resident = new ResidentMemory(parts.process);
   }
 
-  /** Whether the node as a whole has no memory for more values. */
+  /** Whether the node has no memory for more values. */
   get isFull(): boolean {
     return this.#isFull;
   }
 
-  /** Part of the limit that is in use. */
+  /** Fraction of the limit that is in use. */
   get memoryFill(): number {
     return this.#memoryFill;
   }
 
-  /** Whether there is so little left that room has to be made. */
+  /** Whether memory is short enough that components should free some. */
   get isShort(): boolean {
     return this.#memoryFill >= MEMORY_SHORT_SHARE;
   }
@@ -106,16 +116,18 @@ export class MemoryGuard {
     };
   }
 
-  /** Call once a tick. */
+  /** Measures memory and compacts records when that is due. Call once per tick. */
   tick(): void {
     const isDue = ++this.#ticks % LOOK_INTERVAL_TICKS === 0;
-    // What a follower has to take is not announced to it: it looks more often while there is little left.
+    // A follower's writes bypass `refusal`, so measure on every tick while memory is short.
     if (isDue || this.#fill >= MEMORY_SHORT_SHARE) this.#look();
     if (!isDue || this.#fill < MEMORY_SHORT_SHARE) return;
     for (const [, store] of this.#parts.hosting.stores()) store.tidy(TIDY_SIZE_BYTES);
   }
 
-  /** Why an encoded command may not enter the log of a partition now; undefined: it may. */
+  /**
+   * Returns why an encoded command cannot be proposed to the partition now, or undefined if it can.
+   */
   refusal(partition: PartitionId, envelope: Uint8Array): Failure | undefined {
     this.#offeredBytes += envelope.length;
     if (this.#offeredBytes > this.#maxBytes * LOOK_SHARE) this.#look();
@@ -148,7 +160,7 @@ export class MemoryGuard {
       else if (share < MEMORY_RESUME_SHARE) this.#fullPartitions.delete(partition);
     }
     this.#checkLimit(replicas);
-    // A follower learns of deletes by what they leave.
+    // A follower detects deletions only by the drop in data size.
     if (dataBytes < this.#dataBytes) this.#releaseIntervalMs = RELEASE_INTERVAL_MS_MIN;
     this.#dataBytes = dataBytes;
     const bound = this.#isFull ? MEMORY_RESUME_SHARE : 1;
@@ -172,7 +184,10 @@ export class MemoryGuard {
     if (this.#fill >= MEMORY_SHORT_SHARE) this.#parts.makeRoom();
   }
 
-  /** Tells of a limit that can't even hold this many empty replicas, when the node has loaded them, or gets more. */
+  /**
+   * Warns if the limit is too small even for this many empty replicas. Warns again when the number
+   * grows.
+   */
   #checkLimit(replicas: number): void {
     const neededBytes = MEMORY_MAX_BYTES_MIN + replicas * MEMORY_REPLICA_BYTES_MIN;
     if (replicas <= this.#toldReplicas || neededBytes <= this.#maxBytes) return;
@@ -185,7 +200,10 @@ export class MemoryGuard {
     });
   }
 
-  /** Resident memory may hold garbage, which an idle node would keep for hours, and a busy one makes all the time. */
+  /**
+   * Forces a garbage collection if one is due, and returns whether it did. Resident memory includes
+   * garbage, which an idle node would keep for hours and a busy node produces constantly.
+   */
   #collectGarbage(besideDataBytes: number): boolean {
     const nowMs = this.#parts.clock.monotonicMs();
     const isWorthIt = besideDataBytes - this.#keptBytes >= GARBAGE_SHARE * this.#maxBytes;
@@ -197,7 +215,10 @@ export class MemoryGuard {
     return true;
   }
 
-  /** After large values have come and gone, the allocator may keep as much memory as there is data. */
+  /**
+   * Returns the allocator's free memory to the system. After large values are deleted, it can be as
+   * large as the data.
+   */
   #trim(): void {
     const nowMs = this.#parts.clock.monotonicMs();
     if (nowMs - this.#trimmedMs < TRIM_INTERVAL_MS) return;
@@ -208,19 +229,22 @@ export class MemoryGuard {
 }
 
 /**
- * How much of the process's resident memory is in use. An allocator keeps much of the freed memory for later: by
- * resident memory alone, a full node would stay full although keys are deleted.
+ * Estimates how much of the process's resident memory is in use. The allocator retains much of the
+ * freed memory, so by resident size alone a full node would stay full after keys are deleted.
  */
 class ResidentMemory {
   readonly #process: Process;
-  /** Memory of the runtime itself: the least that was ever resident beside objects and buffers. */
+  /**
+   * The runtime's own memory, estimated as the smallest resident size ever seen beyond objects and
+   * buffers.
+   */
   #runtimeBytes = Infinity;
 
   constructor(process: Process) {
     this.#process = process;
   }
 
-  /** What the allocator kept at the last look. */
+  /** Free memory that the allocator retained at the last measurement. */
   unusedBytes = 0;
 
   usedBytes(dataBytes: number): number {

@@ -1,22 +1,25 @@
-// Gives back memory once the node is at rest: the room between records that replaced ones left, and what the allocator
-// keeps of a load for the next, up to a quarter of what the node holds. Must never hold up a node that has something to
-// do.
+// Reclaims memory while the node is idle. It compacts the gaps left by replaced records, and
+// returns the allocator's free memory, which can be a quarter of the node's data, to the system. It
+// must never delay a node that has work.
 
 import type { PartitionId } from "../../base/ids.ts";
 import { MEMORY_UNUSED_BYTES_MIN } from "../../base/limits.ts";
 import type { Clock, Process } from "../../platform/ports.ts";
 
 const LOOK_INTERVAL_MS = 1000;
-/** Bytes of records that are tidied at each look: some milliseconds' work. */
+/** Bytes of records compacted per check, which takes a few milliseconds. */
 const TIDY_SIZE_BYTES = 8 * 1024 * 1024;
-/** All groups have slept this long: by then V8 has collected the load's garbage by itself. */
+/**
+ * Time for which all groups must have been quiesced. By then V8 has collected the workload's
+ * garbage.
+ */
 const REST_MS = 15_000;
 
 interface MemoryRestParts {
   readonly clock: Clock;
   readonly process: Process;
   readonly hosting: {
-    /** Whether all groups here sleep. */
+    /** Whether all groups on this node are quiesced. */
     readonly isAtRest: boolean;
     stores(): Iterable<readonly [PartitionId, { tidy(sizeBytes: number): boolean }]>;
   };
@@ -26,24 +29,28 @@ export class MemoryRest {
   readonly #parts: MemoryRestParts;
   #lookedMs = -Infinity;
   #restsSinceMs: number | undefined;
-  /** What is resident beside objects and buffers even if nothing is unused; the least that was seen. */
+  /**
+   * The runtime's own memory, estimated as the smallest resident size seen beyond objects and
+   * buffers.
+   */
   #runtimeBytes = Infinity;
   #hasTrimmed = false;
-  /** Whether records were moved since garbage was last collected. */
+  /** Whether records were compacted since the last garbage collection. */
   #hasTidied = false;
 
   constructor(parts: MemoryRestParts) {
     this.#parts = parts;
   }
 
-  /** Call once a tick. */
+  /** Reclaims memory if the node has been idle long enough. Call once per tick. */
   tick(): void {
     const { clock, process, hosting } = this.#parts;
     const nowMs = clock.monotonicMs();
     if (process.trimMemory === undefined || nowMs - this.#lookedMs < LOOK_INTERVAL_MS) return;
     this.#lookedMs = nowMs;
     const otherBytes = (process.memoryBytes?.() ?? 0) - (process.allocatedBytes?.() ?? 0);
-    // What trimming leaves is in use: to try again at each rest would gain nothing.
+    // Memory that survives a trim is in use, so it becomes the new baseline and is not trimmed
+    // again.
     if (this.#hasTrimmed || otherBytes < this.#runtimeBytes) this.#runtimeBytes = otherBytes;
     this.#hasTrimmed = false;
     if (!hosting.isAtRest) {
@@ -59,7 +66,7 @@ export class MemoryRest {
     this.#hasTrimmed = true;
   }
 
-  /** Makes room among the records of one partition; false if there is none to be had in any. */
+  /** Compacts records of one partition. Returns false if no partition has anything to compact. */
   #tidy(): boolean {
     for (const [, store] of this.#parts.hosting.stores()) {
       if (store.tidy(TIDY_SIZE_BYTES)) return this.#hasTidied = true;

@@ -1,5 +1,5 @@
-// The time of one data partition on this node: what its leader writes into entries (RULES 18), and what this node shows
-// its clients.
+// Partition time on one replica: the timestamps that the leader writes into entries (invariant:
+// partition-time), and the estimate of the current time that this node reports to clients.
 
 import type { Clock } from "../../platform/ports.ts";
 import { PartitionClock } from "../../replica/partition_clock.ts";
@@ -10,7 +10,7 @@ export class PartitionTime {
   readonly #store: Store;
   readonly #leaderClock: PartitionClock;
   #isLeading = false;
-  /** The state's time, and when it was first seen here, monotonic. */
+  /** The applied state's time, and the monotonic time at which this node first saw it. */
   #seen = { timeMs: 0, atMs: 0 };
 
   constructor(clock: Clock, store: Store) {
@@ -25,32 +25,33 @@ export class PartitionTime {
     return this.#isLeading;
   }
 
-  /** A leadership begins. `electorsWallMs`: see {@linkcode PartitionClock.elected}. */
+  /** Starts a term as leader. See {@linkcode PartitionClock.elected} for `electorsWallMs`. */
   begin(electorsWallMs: readonly number[]): void {
     this.#leaderClock.elected(this.#store.timeMs, electorsWallMs);
     this.#isLeading = true;
   }
 
-  /** The leadership has ended, if there was one. */
+  /** Ends the current term as leader, if there is one. */
   end(): void {
     this.#isLeading = false;
   }
 
-  /** What the leader's next entry carries. */
+  /** Returns the timestamp for the leader's next entry. */
   nextMs(): number {
     return this.#leaderClock.nowMs(this.#store.timeMs);
   }
 
-  /** Call at every tick. */
+  /** Records when the applied state's time last changed. Call on every tick. */
   note(): void {
     const { timeMs } = this.#store;
     if (timeMs !== this.#seen.timeMs) this.#seen = { timeMs, atMs: this.#clock.monotonicMs() };
   }
 
   /**
-   * Partition time as far as this node can tell, to say how long keys have left: the state's stands still while
-   * nothing is written. Whether a key is there goes by the state's alone (RULES 19). A follower's may be late, by as
-   * much as entries took to come, and never early.
+   * Returns an estimate of the current partition time, for reporting remaining TTLs; the applied
+   * state's time does not advance without writes. Whether a key exists depends only on the state's
+   * time (invariant: logical-expiry). A follower's estimate can lag by the replication delay, but
+   * is never ahead.
    */
   shownMs(): number {
     if (this.#isLeading) return this.nextMs();

@@ -1,21 +1,21 @@
-// Tells the replicas on this node what became of another node: of its links and of its process.
+// Notifies the local replicas when a peer node disconnects or is suspected of having failed.
 
 import type { NodeId, ReplicaId } from "../../base/ids.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { Topology } from "../topology.ts";
 import type { Hosting } from "./hosting.ts";
 
-/** No link to or from a node is left. */
+/** Reports that both connections with a node are down. */
 export function peerLost(hosting: Hosting, topology: Topology, nodeId: NodeId): void {
   for (const { replica, peerId } of sharedWith(hosting, topology, nodeId)) replica.peerLost(peerId);
 }
 
-/** One of the links to and from a node broke, its process is another one, or it is suspected. */
+/** Reports that one connection with a node broke, the node restarted, or gossip suspects it. */
 export function peerDoubted(hosting: Hosting, topology: Topology, nodeId: NodeId): void {
   for (const { replica, peerId } of sharedWith(hosting, topology, nodeId)) replica.doubt(peerId);
 }
 
-/** The replicas here whose groups have one on `nodeId`, too: its id there is `peerId`. */
+/** Yields each local replica whose group also has a replica on `nodeId`, with that replica's ID. */
 function* sharedWith(
   hosting: Hosting,
   topology: Topology,

@@ -1,5 +1,6 @@
-// Proposes the commands of one data partition, each at the partition's time and at the feature level that its log has
-// reached (RULES 33). Owns that level: it must never let an entry stand in the log below the level that it needs.
+// Proposes commands to one data partition, stamping each with the partition time. It also raises
+// the partition's feature level, so that no entry precedes the level that it needs in the log
+// (invariant: level-in-state).
 
 import { Level } from "../../base/levels.ts";
 import type { Clock } from "../../platform/ports.ts";
@@ -17,7 +18,7 @@ import {
 import type { PartitionTime } from "./partition_time.ts";
 import type { Standstill } from "./standstill.ts";
 
-/** For an entry that the leader proposes by itself. */
+/** Timeout of the leader's internal proposals. */
 const OWN_TIMEOUT_MS = 5000;
 
 interface ProposerParts {
@@ -35,10 +36,10 @@ export class Proposer {
   readonly #time: PartitionTime;
   readonly #standstill: Pick<Standstill, "isOn">;
   readonly #levelAllowed: () => number;
-  /** The level that this leader has brought its log to, and the term of that entry. */
+  /** The level that this leader has proposed, and the term in which it did. */
   #raised = { term: 0, level: 0 };
 
-  /** `levelAllowed` is the feature level that every member is known to know. */
+  /** `levelAllowed` returns the feature level that all members support. */
   constructor(
     { clock, replica, store, time, standstill }: ProposerParts,
     levelAllowed: () => number,
@@ -51,25 +52,26 @@ export class Proposer {
     this.#levelAllowed = levelAllowed;
   }
 
-  /** The feature level that commands proposed here may need (base/levels.ts). */
+  /** The highest feature level that commands proposed here may use (`base/levels.ts`). */
   get level(): number {
     return Math.max(this.#store.level, this.#levelAllowed());
   }
 
-  /** The level at which what is proposed now will stand in the log. */
+  /** The level that will be in effect when a command proposed now is applied. */
   get #logLevel(): number {
     const { term, level } = this.#raised;
     return term === this.#replica.term ? Math.max(level, this.#store.level) : this.#store.level;
   }
 
-  /** Whether what is proposed now may share entries. */
+  /** Whether writes proposed now may be batched into one entry. */
   get sharesEntries(): boolean {
     return this.#logLevel >= Level.SharedEntries;
   }
 
   /**
-   * Has all that follows in the log stand at the level that is allowed: if one of the later entries commits, so does
-   * the one that raises it. That one never leaves the queue alone, because it has no deadline.
+   * Proposes a `level` entry if the partition is below the allowed level. Later commands can rely
+   * on it immediately: if one of them commits, so does this entry, and it has no deadline, so it is
+   * never dropped from the queue alone.
    */
   raise(): void {
     const level = this.#levelAllowed();
@@ -83,7 +85,7 @@ export class Proposer {
     });
   }
 
-  /** Proposes an encoded envelope whose time is not set yet; the bytes are the partition's then. */
+  /** Stamps and proposes an encoded command. Takes ownership of the bytes. */
   propose(
     envelope: Uint8Array,
     deadlineMs: number,
@@ -94,7 +96,10 @@ export class Proposer {
     this.#replica.propose(envelope, deadlineMs, settle, shares);
   }
 
-  /** Proposes what no client asked for; `settle` runs once, with the result if it was applied. */
+  /**
+   * Proposes an internal command, unless the write barrier is up. `settle` runs once, with the
+   * result if the command was applied and otherwise with undefined.
+   */
   proposeOwn(command: Command, settle: (result: CommandResult | undefined) => void): void {
     if (this.#standstill.isOn) return settle(undefined);
     const deadlineMs = this.#clock.monotonicMs() + OWN_TIMEOUT_MS;

@@ -1,5 +1,6 @@
-// Drives the clearings of a partition while this node leads it: one step after the other, whichever leader began them,
-// and an answer to the waiting clients once all is done. What a step does is up to the store.
+// Drives incremental range deletions on a partition's leader. It proposes one step at a time,
+// including for deletions that an earlier leader started, and responds to the waiting clients when
+// a deletion completes. The store implements the steps.
 
 import { CLEAR_BATCH_KEYS } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
@@ -18,7 +19,7 @@ interface RangeClearingParts {
   readonly proposer: Proposer;
 }
 
-/** A client that waits for the end of a clearing. */
+/** A client that waits for a range deletion to complete. */
 interface Waiter {
   readonly applied: Applied;
   readonly id: number;
@@ -35,7 +36,10 @@ export class RangeClearing {
     this.#parts = parts;
   }
 
-  /** Call at every tick, and when this node's leadership may have ended. */
+  /**
+   * Responds to waiters and proposes the next step. Call on every tick, and when leadership may
+   * have changed.
+   */
   tick(): void {
     const { clock, store, time, proposer } = this.#parts;
     if (this.#waiters.length > 0) this.#answer(clock.monotonicMs());
@@ -44,26 +48,29 @@ export class RangeClearing {
     const before = store.clearing()!;
     proposer.proposeOwn({ kind: "clearStep", limit: CLEAR_BATCH_KEYS }, (result) => {
       this.#isStepping = false;
-      // The next step at once. But a refusal (a transfer is under way) is not answered by asking again, nor is a step
-      // that stands before a locked key.
+      // Continue immediately, unless the step was rejected (for example during a leadership
+      // transfer) or stopped at a locked key. The next tick retries those.
       if (result !== undefined && store.clearing(before.id)?.next !== before.next) this.tick();
     });
   }
 
-  /** Waits for the end of a clearing that has begun, now or at an earlier attempt; `settle` runs once. */
+  /** Waits for a range deletion that this or an earlier attempt started. `settle` runs once. */
   await(applied: Applied, id: number, deadlineMs: number, settle: Waiter["settle"]): void {
     this.#waiters.push({ applied, id, deadlineMs, settle });
     this.tick();
   }
 
-  /** Answers the clients whose clearing or time is over. */
+  /**
+   * Responds to the waiters whose deletion has completed, whose deadline has passed or whose leader
+   * has changed.
+   */
   #answer(nowMs: number): void {
     const { replica, store, time } = this.#parts;
     const waiting = this.#waiters;
     this.#waiters = [];
     for (const waiter of waiting) {
       const { id, deadlineMs, settle } = waiter;
-      // The keys still existed at the index of the entry that started the clearing.
+      // The keys still existed at the index of the entry that started the deletion.
       const applied = {
         ...waiter.applied,
         appliedIndex: Math.max(waiter.applied.appliedIndex, replica.appliedIndex),

@@ -1,5 +1,6 @@
-// Has expired keys removed while this node leads their partition (RULES 19): by a timer that ends when the next one is
-// due. Each tick looks anew, since keys come with earlier times; a sleeping group is not ticked, and gets no such keys.
+// TTL reaper: on a partition's leader, proposes the removal of expired keys (invariant:
+// logical-expiry). A timer fires when the next key is due. Every tick also rechecks, because a
+// write can add an earlier expiry; a quiesced group has neither ticks nor writes.
 
 import { EXPIRE_BATCH_KEYS } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
@@ -8,13 +9,16 @@ import type { Applied, Store } from "../../store/mod.ts";
 import type { PartitionTime } from "./partition_time.ts";
 import type { Proposer } from "./proposer.ts";
 
-/** A group whose next expiry is nearer than this does not sleep: it would only wake again. */
+/**
+ * A group does not quiesce if a key expires within this time, because it would wake again
+ * immediately.
+ */
 const EXPIRY_NEAR_MS = 1000;
-/** A group that is awake sets no timer for longer than this: a tick comes before. */
+/** Longest timer that an active group sets. Ticks cover anything later. */
 const TICKS_MS = 100;
-/** After a refused proposal. */
+/** Delay after a proposal that was rejected or found only locked keys. */
 const RETRY_MS = 50;
-/** Longest that a timer is set for; then it is set anew. */
+/** Longest timer of a quiesced group. It is set again when it fires early. */
 const TIMER_MS_MAX = 3_600_000;
 
 interface ReaperParts {
@@ -27,7 +31,7 @@ interface ReaperParts {
 
 export class Reaper {
   readonly #parts: ReaperParts;
-  /** A batch is on its way through the log. */
+  /** Whether an `expire` proposal is in flight. */
   #isReaping = false;
   #timer: TimerHandle | undefined;
 
@@ -35,12 +39,12 @@ export class Reaper {
     this.#parts = parts;
   }
 
-  /** Whether the group may sleep: nothing expires soon. */
+  /** Whether the group may quiesce because nothing expires soon. */
   get maySleep(): boolean {
     return !this.#isReaping && this.#untilExpiryMs() > EXPIRY_NEAR_MS;
   }
 
-  /** How long until the next key expires, ms; Infinity if none does. */
+  /** Returns the time until the next key expires, or Infinity if no key has a TTL. */
   #untilExpiryMs(): number {
     const { replica, store, time } = this.#parts;
     if (store.awaitsStep(replica.term)) return 0;
@@ -48,7 +52,7 @@ export class Reaper {
     return dueMs === undefined ? Infinity : dueMs - time.nextMs();
   }
 
-  /** Call at every tick. */
+  /** Proposes a batch of expirations if one is due. Call on every tick. */
   tick(): void {
     const { time, proposer, store } = this.#parts;
     if (!time.isLeading || this.#isReaping) return;
@@ -57,8 +61,8 @@ export class Reaper {
     this.#isReaping = true;
     proposer.proposeOwn({ kind: "expire", limit: EXPIRE_BATCH_KEYS }, (result) => {
       this.#isReaping = false;
-      // The next batch at once. But a refusal (a transfer is under way) is not answered by asking again, nor is a batch
-      // that found nothing but locked keys.
+      // Continue immediately, unless the proposal was rejected (for example during a leadership
+      // transfer) or found only locked keys.
       const isStuck = store.transactions.locks.size > 0 && result?.kind === "expired" &&
         result.count === 0;
       if (result !== undefined && !isStuck) this.tick();
@@ -66,12 +70,12 @@ export class Reaper {
     });
   }
 
-  /** Call when the group fell asleep or woke up. */
+  /** Resets the timer. Call when the group quiesces or unquiesces. */
   onQuiescence(): void {
     if (this.#parts.time.isLeading && !this.#isReaping) this.#lookAfter(this.#untilExpiryMs());
   }
 
-  /** Sets the timer, unless a tick comes before. */
+  /** Sets the timer, unless a tick will come first. */
   #lookAfter(delayMs: number): void {
     const { clock, replica, time } = this.#parts;
     this.#timer?.cancel();
@@ -81,7 +85,7 @@ export class Reaper {
     this.#timer = clock.setTimer(boundMs, () => this.tick());
   }
 
-  /** The replica has ended. */
+  /** Cancels the timer. Call when the replica stops. */
   stop(): void {
     this.#timer?.cancel();
   }

@@ -1,4 +1,4 @@
-// What the log knew of this node's replicas when it was opened, in the types of replica/.
+// Converts the groups recovered from the WAL to the types that `replica/` uses.
 
 import type { PartitionId, ReplicaId } from "../../base/ids.ts";
 import type { Entry, HardState } from "../../raft/mod.ts";
@@ -6,23 +6,26 @@ import { pointOf } from "../../replica/group_files.ts";
 import type { SnapshotPoint } from "../../replica/log_port.ts";
 import type { RecoveredGroup } from "../../wal/mod.ts";
 
-/** What the log knew of a group when the node started. */
+/** A replica's persistent state at node startup. */
 export interface RecoveredReplica {
   readonly group: PartitionId;
   readonly replicaId: ReplicaId;
   readonly hardState: HardState;
-  /** The snapshot before the first entry; index 0 if the replica never had a state. */
+  /**
+   * The snapshot that precedes the first entry. Its index is 0 if the replica never had any state.
+   */
   readonly snapshot: SnapshotPoint;
   readonly entries: Entry[];
-  /** Why it may never again vote or acknowledge; null when it is whole. */
+  /** Reason why the replica must never vote or acknowledge again, or null if it is healthy. */
   readonly damage: string | null;
 }
 
-/** A recovered group in the types of replica/; its entries are still to be added by the replay. */
+/** Converts a recovered group. WAL replay adds its entries afterwards. */
 export function recoveredReplica(group: RecoveredGroup): RecoveredReplica {
   const { hardState, configuration, lastIndex } = group;
-  // A configuration is recorded when it takes effect, so its entry was committed, even if the log holds no later
-  // commit index. Under the previous configuration the replica could ask voters that are gone by now.
+  // A configuration is recorded when it takes effect, so its entry was committed even if the stored
+  // commit index is lower. With the previous configuration, the replica might depend on voters that
+  // no longer exist.
   const effective = Math.min(configuration?.index ?? 0, lastIndex);
   return {
     group: group.group,

@@ -1,5 +1,6 @@
-// Brings one replica to life: its state from the newest snapshot, its driver with all that it needs of the node. Owns
-// what the groups of the node share, since they write to the log and the links together, in rounds.
+// Replica factory: loads a replica's state machine from its latest snapshot, and connects its Raft
+// driver to the node's WAL, transport and scheduler. It also holds the cross-group batching state
+// that all replicas share.
 
 import { assert } from "../../base/assert.ts";
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
@@ -55,7 +56,7 @@ interface ReplicaOpenerParts {
   readonly snapshotTransfers: SnapshotTransfers;
   readonly config: NodeConfig;
   readonly nodeId: NodeId;
-  /** Why a client's write may not enter a partition's log now. */
+  /** Admission control for client writes. */
   readonly refusal: Admission;
   readonly isMemoryShort: () => boolean;
   readonly observer: ReplicaObserver;
@@ -66,7 +67,7 @@ interface ReplicaOpenerParts {
 
 export class ReplicaOpener {
   readonly #parts: ReplicaOpenerParts;
-  /** No entry of a higher feature level may come here. */
+  /** The highest feature level that this node supports. No entry of a higher level may reach it. */
   readonly #levelKnown: number;
   readonly #proposalRounds: ProposalRounds;
   readonly #readRounds: ReadRounds;
@@ -81,7 +82,7 @@ export class ReplicaOpener {
     this.#notices = new NoticeBoard(clock, () => this.#proposalRounds.hasQueued);
   }
 
-  /** `genesis`: the record of it, if this is one of the first nodes. */
+  /** Opens a replica. `genesis` is the genesis record if this is an initial node. */
   async open(recovered: RecoveredReplica, genesis: Genesis | undefined): Promise<Hosted> {
     const { group: partition, replicaId, damage } = recovered;
     const { platform, store } = this.#parts;
@@ -121,7 +122,9 @@ export class ReplicaOpener {
     return { kind: "data", ...base, replica, machine, data };
   }
 
-  /** Loads the snapshot that the log's entries follow. False if it is missing or damaged. */
+  /**
+   * Loads the snapshot that precedes the log's entries. Returns false if it is missing or damaged.
+   */
   async #loadState(
     machine: StateMachine,
     { snapshot, group }: RecoveredReplica,
@@ -147,7 +150,7 @@ export class ReplicaOpener {
     }
   }
 
-  /** What a replica gets of the node, but for its machine. */
+  /** Returns a replica's options, except for its state machine. */
   #options(
     { group, replicaId }: RecoveredReplica,
     snapshots: SharedGroupSnapshots,
@@ -182,7 +185,7 @@ export class ReplicaOpener {
     };
   }
 
-  /** Each group's share of the memory that the node has for the entries of all groups. */
+  /** Returns one group's share of the node's memory for cached log entries. */
   #windowLimits(): WindowLimits {
     const groups = Math.max(1, this.#parts.groups.size);
     const { config: { logWindowBytes }, isMemoryShort } = this.#parts;
@@ -192,7 +195,10 @@ export class ReplicaOpener {
     return { bytesMax, helpingBytesMax: Math.max(bytesMax, LOG_HELPING_WINDOWS_MAX * share) };
   }
 
-  /** A group may sleep if the map wants no change of it and there are links with all its members, both ways. */
+  /**
+   * Returns whether a group may quiesce: it has no pending move or background work, and all its
+   * members are connected in both directions.
+   */
   #maySleep(partition: PartitionId): boolean {
     const { groups, topology, nodeId, transport } = this.#parts;
     const hosted = groups.get(partition);
@@ -208,7 +214,7 @@ export class ReplicaOpener {
     });
   }
 
-  /** The meta group's state machine, which hands every new map to the topology. */
+  /** Wraps the meta group's state machine so that every new map is passed to the topology. */
   #watched(machine: MetaMachine): StateMachine<MetaResult> {
     const { topology } = this.#parts;
     const levelKnown = this.#levelKnown;

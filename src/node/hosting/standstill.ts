@@ -1,6 +1,9 @@
-// Brings a partition to a standstill while a moment of all partitions is looked for (RULES 108): new writes wait at the
-// leader, in their order, until what is under way has ended and all partitions have been looked at. Owns how long that
-// may take; it must always end.
+// Write barrier for the consistent-cut protocol (`routing/moment.ts`; invariant: consistent-cut).
+//
+// While the barrier is up, the leader queues new writes in order, rejects prepares and skips its
+// internal proposals. Commits and aborts of prepared transactions still pass, so the partition
+// drains. A timer always lowers the barrier, even if the cut's coordinator fails, and a cooldown
+// keeps repeated cuts from starving writes.
 
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import type { Replica } from "../../replica/replica.ts";
@@ -12,16 +15,16 @@ interface StandstillParts {
   readonly store: Pick<Store, "transactions">;
 }
 
-/** Between two looks at what is under way. */
+/** Interval between checks of whether the partition has drained. */
 const LOOK_INTERVAL_MS = 1;
-/** Writes go on for at least this long before they are held up again, */
+/** Minimum cooldown between two barriers. */
 const BETWEEN_MS = 50;
-/** and for this many times as long as they were held up. */
+/** Minimum cooldown as a multiple of the previous barrier's duration. */
 const BETWEEN_TIMES = 3;
 
 export class Standstill {
   readonly #parts: StandstillParts;
-  /** Who asked for the one that is on. */
+  /** ID of the cut attempt that holds the barrier, if it is up. */
   #id: string | undefined;
   #timer: TimerHandle | undefined;
   #waiting: (() => void)[] = [];
@@ -37,8 +40,9 @@ export class Standstill {
   }
 
   /**
-   * Holds up new writes for `durationMs` at most. `settle` runs once: with true in the step in which nothing is under way
-   * any more, with false if that does not come in time, or if another one is on.
+   * Raises the barrier for at most `durationMs`. `settle` runs once: with true in the synchronous
+   * step in which the partition is found drained, or with false if the barrier is lowered first, is
+   * already up or is in its cooldown.
    */
   begin(id: string, durationMs: number, settle: (isStill: boolean) => void): void {
     const { clock } = this.#parts;
@@ -55,19 +59,24 @@ export class Standstill {
     look();
   }
 
-  /** Nothing is on its way through the log, and no transaction over several partitions is half done. */
+  /**
+   * Whether the partition is drained: every proposal is applied, and no transaction is prepared.
+   */
   get #isStill(): boolean {
     const { replica, store } = this.#parts;
     return replica.pendingProposals === 0 && replica.core.lastIndex === replica.appliedIndex &&
       store.transactions.preparedCount === 0;
   }
 
-  /** Runs `write` when writes go on. */
+  /** Queues `write` to run when the barrier is lowered. */
   hold(write: () => void): void {
     this.#waiting.push(write);
   }
 
-  /** Lets writes go on; with `id` only if that one is on. */
+  /**
+   * Lowers the barrier and runs the queued writes. If `id` is given, it must match the barrier's
+   * holder.
+   */
   end(id = this.#id): void {
     if (!this.isOn || id !== this.#id) return;
     this.#id = undefined;

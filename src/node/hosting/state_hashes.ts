@@ -1,5 +1,6 @@
-// State hashes of this node's replicas: equal hashes at one index mean equal replicas. A large state is hashed in
-// steps, from a copy, so that the node goes on meanwhile.
+// Computes state hashes of the local replicas, to detect divergence: replicas at the same index
+// must have the same hash. A data partition is hashed incrementally from a frozen copy, so the node
+// stays responsive.
 
 import type { LogIndex, NodeId, PartitionId } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
@@ -8,7 +9,7 @@ import type { Hosted } from "./group.ts";
 import type { Hosting } from "./hosting.ts";
 import type { Failure, HashesAnswer, RequestOptions } from "../api_types.ts";
 
-/** One replica, not before it has applied `applied`. */
+/** Selects one replica, to be hashed once it has applied at least `applied`. */
 export interface HashQuery {
   readonly partition: PartitionId;
   readonly applied: LogIndex;
@@ -23,10 +24,13 @@ interface HashSources {
 type OneHash = HashesAnswer["partitions"][number];
 
 const POLL_MS = 10;
-/** Steps between two turns of the event loop: about a ms. */
+/** Number of hashing steps per turn of the event loop, which take about 1 ms. */
 const STEPS_AT_ONCE = 8;
 
-/** Hashes of all replicas here, or of the wanted one once it has applied enough. */
+/**
+ * Returns the hashes of all local replicas, or of the `wanted` replica once it has reached the
+ * given index.
+ */
 export async function stateHashes(
   sources: HashSources,
   wanted: HashQuery | undefined,

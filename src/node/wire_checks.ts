@@ -15,62 +15,77 @@ import type { SurveyAnswer } from "./routing/leader_survey.ts";
 import type * as Wire from "./wire_types.ts";
 
 /**
- * `T` with every property required, at any depth, and without the values of records. Plain
- * assignability would not detect the rename of an optional property.
+ * Every path from the root of `T` to a primitive, as a string such as `.applied.replayed=true`.
+ * Comparing the types themselves would miss the rename of an optional property, and the compiler
+ * stops comparing recursive mapped types after three levels.
  */
-type Shape<T> = T extends string | number ? T
-  : T extends readonly (infer Element)[] ? Shape<Element>[]
-  : T extends object ? { [Key in SerializedKey<T>]: Shape<Exclude<T[Key], undefined>> }
-  : T;
+type Paths<T> = T extends string ? (string extends T ? ":string" : `=${T}`)
+  : T extends number ? ":number"
+  : T extends boolean ? `=${T}`
+  : T extends readonly (infer Element)[] ? `[]${Paths<Element>}`
+  : T extends object ? `${Variant<T>}.${PropertyPaths<T, SerializedKey<T>>}`
+  : never;
 
+type PropertyPaths<T, Key> = Key extends keyof T & string
+  ? `${string extends Key ? "*" : Key}${Paths<T[Key]>}`
+  : never;
+
+/** The discriminant of a union member, so that each member's properties are compared separately. */
+type Variant<T> = T extends { kind: infer Tag extends string } | { ask: infer Tag extends string }
+  ? `(${Tag})`
+  : "";
+
+/** The keys of `T` that appear in JSON. A record's value is sent as bytes. */
 type SerializedKey<T> = Exclude<keyof T, T extends RecordView ? "value" : never>;
 
-type Matches<Internal, OnWire> = [Shape<Internal>] extends [Shape<OnWire>]
-  ? ([Shape<OnWire>] extends [Shape<Internal>] ? true : false)
-  : false;
+/** The paths that only one of the two types has. */
+type Difference<Internal, OnWire> =
+  | Exclude<Paths<Internal>, Paths<OnWire>>
+  | Exclude<Paths<OnWire>, Paths<Internal>>;
 
-type Assert<Condition extends true> = Condition;
+/** Fails to compile, naming the differing paths, unless there are none. */
+type AssertNone<Differing extends never> = Differing;
 
 /** `T` without the given properties, which must exist. The codec sends them in another form. */
 type Without<T, Key extends keyof T> = Omit<T, Key>;
 
 export type WireChecks = [
-  Assert<Matches<`${RequestKind}`, `${keyof Wire.WireResponses}`>>,
-  Assert<Matches<Api.Failure, Wire.WireFailure>>,
-  Assert<Matches<Api.WriteAnswer, Wire.WireWriteResponse>>,
-  Assert<Matches<Api.ReadAnswer, Wire.WireReadResponse>>,
-  Assert<Matches<ItemsQuery, Wire.WireItemsRequest>>,
-  Assert<Matches<Api.ItemsAnswer, Wire.WireItemsResponse>>,
-  Assert<
-    Matches<
+  AssertNone<Difference<`${RequestKind}`, `${keyof Wire.WireResponses}`>>,
+  AssertNone<Difference<Api.Failure, Wire.WireFailure>>,
+  AssertNone<Difference<Api.WriteAnswer, Wire.WireWriteResponse>>,
+  AssertNone<Difference<Api.ReadAnswer, Wire.WireReadResponse>>,
+  AssertNone<Difference<ItemsQuery, Wire.WireItemsRequest>>,
+  AssertNone<Difference<Api.ItemsAnswer, Wire.WireItemsResponse>>,
+  AssertNone<
+    Difference<
       Without<Api.PageAnswer, "records">,
       Without<Wire.WirePageResponse, keyof Wire.WireRecordList>
     >
   >,
-  Assert<
-    Matches<
+  AssertNone<
+    Difference<
       Without<Api.JointPage, "parts" | "records" | "places">,
       Without<Wire.WireMultiPageResponse, "ok" | "partCount" | keyof Wire.WireRecordList>
     >
   >,
-  Assert<
-    Matches<Without<ManyReadPiece, "items">, Without<Wire.WireFirstPieceResponse, "itemCount">>
+  AssertNone<
+    Difference<Without<ManyReadPiece, "items">, Without<Wire.WireFirstPieceResponse, "itemCount">>
   >,
-  Assert<
-    Matches<
+  AssertNone<
+    Difference<
       Without<Api.ManyReadAnswer, "records" | "ranges" | "release">,
       Without<Wire.WireFirstPieceResponse, "itemCount" | "keyCount" | "rangeCounts" | "rest">
     >
   >,
-  Assert<Matches<Api.UnchangedAnswer, Wire.WireUnchangedResponse>>,
-  Assert<
-    Matches<Without<Api.EventsAnswer, "events">, Without<Wire.WireEventsResponse, "eventCount">>
+  AssertNone<Difference<Api.UnchangedAnswer, Wire.WireUnchangedResponse>>,
+  AssertNone<
+    Difference<Without<Api.EventsAnswer, "events">, Without<Wire.WireEventsResponse, "eventCount">>
   >,
-  Assert<Matches<Api.MomentLook, Wire.WireCutRequest>>,
-  Assert<Matches<Api.MomentView, Wire.WireCutResponse>>,
-  Assert<Matches<MetaResult, Wire.WireMetaResponse>>,
-  Assert<Matches<SurveyAnswer, Wire.WireLeadsResponse>>,
-  Assert<Matches<NodeReport, Wire.WireReportResponse>>,
-  Assert<Matches<ControlQuestion, Wire.WireControlRequest>>,
-  Assert<Matches<ControlAnswer, Wire.WireControlResponse>>,
+  AssertNone<Difference<Api.MomentLook, Wire.WireCutRequest>>,
+  AssertNone<Difference<Api.MomentView, Wire.WireCutResponse>>,
+  AssertNone<Difference<MetaResult, Wire.WireMetaResponse>>,
+  AssertNone<Difference<SurveyAnswer, Wire.WireLeadsResponse>>,
+  AssertNone<Difference<NodeReport, Wire.WireReportResponse>>,
+  AssertNone<Difference<ControlQuestion, Wire.WireControlRequest>>,
+  AssertNone<Difference<ControlAnswer, Wire.WireControlResponse>>,
 ];

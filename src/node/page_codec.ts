@@ -1,17 +1,20 @@
-// Pages of scans between nodes: the request to a partition's leader, and the records in its answer. Owns the
-// layout of both. Numbers are big-endian; records travel as bytes, since escaping them in JSON would cost time.
+// Wire format of scan requests and their pages between nodes. Numbers are big-endian. Records are
+// sent as bytes, because escaping them in JSON would cost CPU time.
 //
-//   request: kind u8 = 6 | partition u32 | flags u8 (1 reverse, 2 keys, 4 count, 8 has an end, 16 has a moment)
-//            | limit u32 | size u32 | start: u16 length, bytes | end: u16 length, bytes
-//            | the moment's name: u16 length, bytes; absent without one
-//   answer:  the JSON header of forward.ts with `recordCount` and `contentTypes`, then for each record
-//            key: u16 length, bytes | content type u16 (its place in the list) | revision f64
-//            | create revision f64 | expiry f64 (0: none) | value (store/value.ts)
+//   request:  kind u8 = 6 | partition u32
+//             | flags u8 (1 reverse, 2 keys, 4 count, 8 has an end, 16 names a cut)
+//             | limit u32 | size u32 | start: u16 length, bytes | end: u16 length, bytes
+//             | cut name: u16 length, bytes (only with flag 16)
+//   response: the JSON header of forward.ts with `recordCount` and `contentTypes`, then per record:
+//             key: u16 length, bytes | index in `contentTypes` u16 | revision f64
+//             | create revision f64 | expiry f64 (0 for none) | value (store/value.ts)
 //
-// A page of several partitions, from feature level JointPages on:
-//   request: kind u8 = 18 | partitions: u16 count, u32 each | flags and all that follows them as above
-//   answer:  the same header, with `partCount`; for each partition: number u32 | applied index f64 | time f64; for each
-//            record: the place of its partition u16 | the record as above
+// A multi-partition page requires `Level.JointPages`:
+//
+//   request:  kind u8 = 18 | partitions: u16 count, u32 each | flags and the rest as above
+//   response: the same header with `partCount`
+//             | per partition: partition u32 | applied index f64 | time f64
+//             | per record: index of its partition u16 | the record as above
 
 import { BytesReader, BytesWriter, CodecError } from "../base/codec.ts";
 import type { PartitionId } from "../base/ids.ts";
@@ -53,7 +56,7 @@ function withQuery(writer: BytesWriter, query: PageQuery): Uint8Array<ArrayBuffe
   return writer.take();
 }
 
-/** What follows the kind. Throws CodecError. */
+/** Decodes the body that follows the kind. Throws `CodecError`. */
 export function readJointRequest(
   reader: BytesReader,
 ): { readonly partitions: readonly PartitionId[]; readonly query: PageQuery } {
@@ -62,7 +65,7 @@ export function readJointRequest(
   return { partitions, query: readPageRequest(reader) };
 }
 
-/** What follows kind and partition. Throws CodecError. */
+/** Decodes the body that follows the kind and the partition. Throws `CodecError`. */
 export function readPageRequest(reader: BytesReader): PageQuery {
   const flags = reader.u8();
   if (flags > 31) throw new CodecError(`page request with unknown flags ${flags}`);
@@ -106,7 +109,7 @@ export function encodeJointAnswer({ parts, places, ...page }: JointPage): Uint8A
   });
 }
 
-/** Each content type, and its place in the list of them. */
+/** Assigns an index to each distinct content type. */
 function typePlaces(records: readonly RecordView[]): ReadonlyMap<string, number> {
   const places = new Map<string, number>();
   for (const { contentType } of records) {
@@ -133,7 +136,7 @@ function writeRecord(
   writeRecordValue(writer, record);
 }
 
-/** Throws CodecError. */
+/** Decodes the response to a `Page` request. Throws `CodecError`. */
 export function decodePageAnswer(bytes: Uint8Array): PageAnswer | Failure {
   const { header, reader } = openAnswer(bytes);
   if (!header.ok) return header;
@@ -144,7 +147,10 @@ export function decodePageAnswer(bytes: Uint8Array): PageAnswer | Failure {
   return { ...answer, records };
 }
 
-/** Undefined if the node that was asked could not tell. Throws CodecError. */
+/**
+ * Decodes the response to a `JointPage` request, or returns undefined if it is an error. Throws
+ * `CodecError`.
+ */
 export function decodeJointAnswer(bytes: Uint8Array): JointPage | undefined {
   const { header, reader } = openAnswer(bytes);
   if (!header.ok) return undefined;

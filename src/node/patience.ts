@@ -1,14 +1,18 @@
-// How long silence is borne before a peer or a leader counts as gone. Each partition elects for itself: where a node holds
-// many, a pause of a second, as a starved processor makes, would cost hundreds of elections, and these the next pause. So
-// nodes with many replicas wait for longer than such a pause lasts. A process that ends is noticed at once either way.
+// Scales the timeouts after which a peer or leader is considered failed, to prevent election
+// storms. Each partition holds its own elections. On a node with many replicas, a one-second pause
+// from CPU starvation would trigger hundreds of elections, whose load would cause the next pause.
+// Such nodes therefore wait longer than such a pause lasts. A process that exits is still detected
+// immediately.
 
 import type { ClusterMap } from "../partition/mod.ts";
 
-/** Replicas on a node whose elections at one moment cost it less than a pause. */
+/** Number of replicas per node up to which simultaneous elections do not cause another pause. */
 const FEW_REPLICAS = 128;
 const PATIENCE_OF_MANY = 3;
 
-/** The factor for all such times. Nodes may differ in it for a while: nothing but speed depends on it. */
+/**
+ * Returns the timeout multiplier. Nodes may disagree on it temporarily, which affects only speed.
+ */
 export function patienceOf(
   { members, partitions, replication }: Pick<ClusterMap, "members" | "partitions" | "replication">,
 ): number {

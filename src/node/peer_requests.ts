@@ -1,4 +1,5 @@
-// Answers what other nodes ask over the links. An answer always comes; what goes wrong is in it.
+// Handlers for requests from other nodes. Every request gets a response, and errors are returned in
+// it.
 
 import { type BytesReader, CodecError } from "../base/codec.ts";
 import type { LogIndex, NodeId, PartitionId } from "../base/ids.ts";
@@ -53,7 +54,7 @@ interface PeerRequestParts extends NodeParts {
   readonly errands: Errands;
 }
 
-/** One request of another node, its kind read. */
+/** A peer request whose kind has been read. */
 class PeerRequest {
   readonly #startedMs: number;
 
@@ -61,7 +62,7 @@ class PeerRequest {
     readonly parts: PeerRequestParts,
     readonly from: NodeId,
     readonly reader: BytesReader,
-    /** What is left of the client's time. */
+    /** Time remaining until the client's deadline. */
     readonly budgetMs: number,
   ) {
     this.#startedMs = parts.platform.clock.monotonicMs();
@@ -71,7 +72,7 @@ class PeerRequest {
     return this.#startedMs + this.budgetMs;
   }
 
-  /** The replica of a data partition, if it leads. */
+  /** Returns the local replica of a data partition if it is the leader. */
   ledHere(partition: PartitionId): HostedData | undefined {
     const hosted = this.parts.hosting.data(partition);
     return hosted?.replica.isLeader ? hosted : undefined;
@@ -82,7 +83,7 @@ class PeerRequest {
     return encodePlainAnswer({ ...NOT_LEADER, leaderNodeId });
   }
 
-  /** Answers what only the partition's leader can read. */
+  /** Serves a read that only the partition's leader can perform. */
   async readHere<Query, Answer>(name: string, kind: ReadKind<Query, Answer>): Promise<Uint8Array> {
     const { reader, deadlineMs } = this;
     const partition = reader.u32();
@@ -96,7 +97,10 @@ class PeerRequest {
     return kind.encodeAnswer(answer, this.parts.heldReads);
   }
 
-  /** Call with the answer at hand. `index`: where the log has it, if it is a write that succeeded. */
+  /**
+   * Logs the request if it was slow. Call when the response is ready. `index` is the log index of a
+   * successful write.
+   */
   tellIfSlow(
     operation: string,
     partition: PartitionId,
@@ -116,7 +120,7 @@ class PeerRequest {
 const PEER_REQUESTS: Readonly<
   Record<RequestKind, (request: PeerRequest) => Uint8Array | Promise<Uint8Array>>
 > = {
-  /** Partition u32, a log entry whose time is unset. The partition's leader proposes it. */
+  /** Body: partition u32, log entry without a timestamp. The leader proposes the entry. */
   [RequestKind.Write]: async (request) => {
     const { parts, reader, deadlineMs } = request;
     const partition = reader.u32();
@@ -136,15 +140,15 @@ const PEER_REQUESTS: Readonly<
     request.tellIfSlow("peer write", partition, index);
     return encodeWriteAnswer(
       !written.ok && written.code === "memory-full" && hosted.data.level === Level.First
-        // The first release does not know the code.
+        // The first release does not support this error code.
         ? { ...written, code: "overloaded" }
         : written,
     );
   },
 
   /**
-   * Partition u32, changes of one key each, each after its length as in a shared entry, times unset. The partition's
-   * leader proposes them together. Asked for from level ClusterMarks on.
+   * Body: partition u32, single-key writes without timestamps, each prefixed with its length as in
+   * a batched entry. The leader proposes them together. Requires `Level.ClusterMarks`.
    */
   [RequestKind.Changes]: async (request) => {
     const { parts, reader, deadlineMs } = request;
@@ -154,7 +158,7 @@ const PEER_REQUESTS: Readonly<
     if (parts.wal.diskLow) {
       return encodePlainAnswer(failure("disk-full", "none", "the leader's disk is almost full"));
     }
-    // Copied: they are stamped in place, and may outlive the frame.
+    // The bytes are copied because they are stamped in place and may outlive the network buffer.
     const changes = reader.raw(reader.remaining).slice();
     const count = countChanges(changes);
     if (count === undefined) {
@@ -167,13 +171,16 @@ const PEER_REQUESTS: Readonly<
     return encodeChangesAnswer(written);
   },
 
-  /** Partition u32, key. The partition's leader reads it after a ReadIndex round. */
+  /** Body: partition u32, key. The leader reads the key after a ReadIndex. */
   [RequestKind.Read]: (request) => request.readHere("read", RECORD),
 
-  /** As page_codec.ts has it. The partition's leader reads the page after a ReadIndex round. */
+  /** Body: see `page_codec.ts`. The leader reads the page after a ReadIndex. */
   [RequestKind.Page]: (request) => request.readHere("page", PAGE),
 
-  /** As page_codec.ts has it. Any node reads those of the partitions that it leads, each after a ReadIndex round. */
+  /**
+   * Body: see `page_codec.ts`. The node reads those partitions that it leads, each after a
+   * ReadIndex.
+   */
   [RequestKind.JointPage]: async (request) => {
     const { parts, reader, deadlineMs } = request;
     const { partitions, query } = readJointRequest(reader);
@@ -182,17 +189,26 @@ const PEER_REQUESTS: Readonly<
     return page === undefined ? encodePlainAnswer(NOT_LEADER) : encodeJointAnswer(page);
   },
 
-  /** As read_many_codec.ts has it. The partition's leader reads all of it at one index, and answers a first piece. */
+  /**
+   * Body: see `read_many_codec.ts`. The leader reads everything at one index and returns the first
+   * piece.
+   */
   [RequestKind.Together]: (request) => request.readHere("read together", TOGETHER),
 
-  /** Which read f64, items that have come u32. The node that answered the first piece sends the next one. */
+  /** Body: read ID f64, items received u32. The node that sent the first piece returns the next. */
   [RequestKind.TogetherNext]: ({ parts, reader }) =>
     parts.heldReads.next(reader.integer(), reader.u32()),
 
-  /** As read_many_codec.ts has it. The partition's leader tells whether keys hold what they held at an earlier index. */
+  /**
+   * Body: see `read_many_codec.ts`. The leader checks that the keys have not changed since an
+   * earlier index.
+   */
   [RequestKind.Unchanged]: (request) => request.readHere("look at what was read", UNCHANGED),
 
-  /** As watch_codec.ts has it. Any replica answers, and waits for a first event as long as it is asked to. */
+  /**
+   * Body: see `watch_codec.ts`. Any replica returns events, waiting up to the requested time for
+   * the first.
+   */
   [RequestKind.Events]: async ({ parts, reader, budgetMs }) => {
     const hosted = parts.hosting.data(reader.u32());
     if (hosted === undefined) return encodePlainAnswer(NOT_LEADER);
@@ -203,19 +219,24 @@ const PEER_REQUESTS: Readonly<
     );
   },
 
-  /** Partition u32, an ItemsQuery as JSON. The partition's leader reads it after a ReadIndex round. */
+  /** Body: partition u32, `ItemsQuery` as JSON. The leader reads the items after a ReadIndex. */
   [RequestKind.Items]: (request) => request.readHere("items", ITEMS),
 
-  /** Partition u32, a MomentLook as JSON. The partition's leader holds up writes, or tells whether any has come since. */
+  /**
+   * Body: partition u32, `MomentLook` as JSON. The leader runs one round of the consistent-cut
+   * protocol.
+   */
   [RequestKind.Moment]: (request) => request.readHere("look for a moment", MOMENT),
 
-  /** A snapshot's name. Any member unpins its views of that snapshot. */
+  /** Body: the name of a cut. Any member unpins its views of that cut. */
   [RequestKind.ReleaseMoment]: ({ parts, reader }) => {
     parts.hosting.moments.release(reader.latin1(reader.remaining));
     return encodePlainAnswer({ ok: true });
   },
 
-  /** Partition u32, a request of one door to another. That of the partition's leader does it. */
+  /**
+   * Body: partition u32, bytes defined by the frontend. The frontend on the leader executes them.
+   */
   [RequestKind.Errand]: async (request) => {
     const partition = request.reader.u32();
     if (request.ledHere(partition) === undefined) return request.notLeader(partition);
@@ -224,13 +245,13 @@ const PEER_REQUESTS: Readonly<
     return answer;
   },
 
-  /** A meta command. The meta group's leader proposes it. */
+  /** Body: a meta command. The meta group's leader proposes it. */
   [RequestKind.Meta]: async ({ parts, reader, budgetMs }) =>
     encodePlainAnswer(
       await parts.metaProposals.proposeHere(reader.raw(reader.remaining), budgetMs),
     ),
 
-  /** Partition u32, replicaId f64. The partition's leader sends that replica its newest snapshot. */
+  /** Body: partition u32, replica ID f64. The leader sends that replica its latest snapshot. */
   [RequestKind.SnapshotWanted]: ({ parts, reader }) => {
     const hosted = parts.hosting.get(reader.u32());
     if (hosted !== undefined && hosted.kind !== "damaged") {
@@ -239,37 +260,43 @@ const PEER_REQUESTS: Readonly<
     return encodePlainAnswer({ ok: true });
   },
 
-  /** Partition u32, replicaId f64. A node of the meta group learns that this replica of the asker is damaged. */
+  /**
+   * Body: partition u32, replica ID f64. A node of the meta group records that the sender's replica
+   * is damaged.
+   */
   [RequestKind.Suspect]: ({ parts, reader }) => {
     parts.health.reportDamaged(reader.u32(), reader.integer());
     return encodePlainAnswer({ ok: true });
   },
 
-  /** Partition u32, nodeId. The partition's leader hands over to that node's replica. */
+  /** Body: partition u32, node ID. The leader transfers leadership to that node's replica. */
   [RequestKind.Transfer]: ({ parts, reader }) => {
     const partition = reader.u32();
     const to = reader.latin1(reader.remaining);
     return encodePlainAnswer(parts.transfers.transferHere(partition, to));
   },
 
-  /** Nothing. Any member names the data partitions that it leads. */
+  /** No body. Any member lists the data partitions that it leads. */
   [RequestKind.Leads]: ({ parts }) => encodePlainAnswer(surveyAnswer(parts.hosting, parts.wal)),
 
   /**
-   * Boots f64, position f64. Any member answers its report, with what its journal has after the position, if it is
-   * still in that life; else with all of it.
+   * Body: start count f64, event position f64. Any member returns its report, with the events after
+   * that position, or with all events if it has restarted since.
    */
   [RequestKind.Report]: ({ parts, reader }) =>
     encodePlainAnswer(parts.overview.reportFor(reader.f64(), reader.f64())),
 
-  /** u8, a `MemoryNeed`. Any member learns how the asker's memory is. */
+  /** Body: `MemoryNeed` u8. Any member records the sender's memory pressure. */
   [RequestKind.Memory]: ({ parts, from, reader }) => {
     parts.memoryNews.heard(from, reader.u8());
     return encodePlainAnswer({ ok: true });
   },
 };
 
-/** Runs one request; `budgetMs` is what is left of the client's time. Never rejects. */
+/**
+ * Handles one peer request. `budgetMs` is the time remaining until the client's deadline. Never
+ * rejects.
+ */
 export async function answerRequest(
   parts: PeerRequestParts,
   from: NodeId,
@@ -281,14 +308,16 @@ export async function answerRequest(
     if (!parts.hosting.isLoaded) return encodePlainAnswer(NOT_LEADER);
     return await PEER_REQUESTS[kind](new PeerRequest(parts, from, reader, budgetMs));
   } catch (cause) {
-    // What can't be read is the peer's fault, or its version's.
+    // A decoding error points to the peer or its version, not to a bug in this node.
     const level = cause instanceof CodecError ? "warn" : "error";
     parts.platform.log.log(level, "peer request failed", { from, error: String(cause) });
     return encodePlainAnswer(failure("internal", "unknown", "the peer failed to handle it"));
   }
 }
 
-/** How many changes there are; undefined if something else is among them. */
+/**
+ * Returns the number of writes in a batch, or undefined if it is empty or contains anything else.
+ */
 function countChanges(bytes: Uint8Array): number | undefined {
   let count = 0;
   for (let at = 0; at < bytes.length; count++) {
@@ -302,7 +331,10 @@ function countChanges(bytes: Uint8Array): number | undefined {
   return count > 0 ? count : undefined;
 }
 
-/** Once in the log, what is none would end every replica that applies it, again at each start. */
+/**
+ * Returns whether the bytes decode as a log entry. A malformed entry in the log would crash every
+ * replica that applies it, again after each restart.
+ */
 function isEnvelope(bytes: Uint8Array): boolean {
   try {
     decodeEnvelope(bytes);

@@ -1,13 +1,15 @@
-// Reads at one index between nodes: the query, and its records in pieces, each of which ends with the record that
-// reaches TOGETHER_PIECE_BYTES. Owns the layout; numbers are big-endian.
+// Wire format of multi-key reads and read validation between nodes. A response is split into
+// pieces, each ending with the record that reaches `TOGETHER_PIECE_BYTES`. Numbers are big-endian.
 //
-//   request: kind u8 = 11 | partition u32 | keys: u16 count, keys | ranges: u8 count, then for each
-//            flags u8 (1 reverse, 2 has an end) | limit u32 | start | end | the most bytes u32, absent by default
-//   next:    kind u8 = 12 | which read f64 | items that have come u32
-//   unchanged: kind u8 = 15 | partition u32 | applied index f64 | keys: u16 count, for each key | revision f64
-//   answer:  the JSON header of forward.ts, then items: u8 0 no such key, or 1 and key | content type: u8 length,
-//            bytes | revision f64 | create revision f64 | expiry f64 (0: none) | value (store/value.ts)
-//   key: u16 length, bytes
+//   request:   kind u8 = 11 | partition u32 | keys: u16 count, keys | ranges: u8 count, then per range
+//              flags u8 (1 reverse, 2 has an end) | limit u32 | start key | end key
+//              | after the ranges, optionally the size limit in bytes u32
+//   next:      kind u8 = 12 | read ID f64 | items received u32
+//   unchanged: kind u8 = 15 | partition u32 | applied index f64 | u16 count, then key | revision f64
+//   response:  the JSON header of forward.ts, then per item either u8 0 (no such key), or u8 1 | key
+//              | content type: u8 length, bytes | revision f64 | create revision f64
+//              | expiry f64 (0 for none) | value (store/value.ts)
+//   key:       u16 length, bytes
 
 import { type BytesReader, BytesWriter, CodecError } from "../base/codec.ts";
 import type { NodeId, PartitionId } from "../base/ids.ts";
@@ -26,25 +28,25 @@ import type { Failure, ManyReadAnswer, ReadAt } from "./api_types.ts";
 
 const REVERSE = 1;
 const HAS_END = 2;
-/** About the bytes that an item needs beside its key and value. */
+/** Approximate encoded size of an item in addition to its key and value. */
 const RECORD_OVERHEAD_BYTES = 64;
 
-/** The records of a read, keys first, then ranges. */
+/** The records of a read: first those of its keys, then those of its ranges. */
 export type Items = readonly (RecordView | undefined)[];
 
-/** The node that holds the rest of an answer, and the number it holds it under. */
+/** The node that holds the rest of a response, and the read's ID there. */
 interface Rest {
   readonly nodeId: NodeId;
   readonly read: number;
 }
 
-/** The first piece of an answer. */
+/** The first piece of a response. */
 export interface ManyReadPiece extends ReadAt {
   readonly ok: true;
   readonly keyCount: number;
   readonly rangeCounts: readonly number[];
   readonly items: Items;
-  /** Absent if this piece is the whole answer. */
+  /** Where to fetch the remaining pieces. Absent if this is the only one. */
   readonly rest?: Rest;
 }
 
@@ -72,7 +74,7 @@ export function encodeManyReadRequest(
   return writer.take();
 }
 
-/** What follows kind and partition. Throws CodecError. */
+/** Decodes the body that follows the kind and the partition. Throws `CodecError`. */
 export function readManyRequest(reader: BytesReader): ManyReadQuery {
   const keys = Array.from({ length: reader.u16() }, () => readKey(reader));
   const ranges = Array.from({ length: reader.u8() }, (): ManyReadRange => {
@@ -106,7 +108,7 @@ export function encodeUnchangedRequest(
   return writer.take();
 }
 
-/** What follows kind and partition. Throws CodecError. */
+/** Decodes the body that follows the kind and the partition. Throws `CodecError`. */
 export function readUnchangedRequest(reader: BytesReader): SeenKeys {
   const appliedIndex = reader.integer();
   const keys = Array.from({ length: reader.u16() }, () => {
@@ -117,7 +119,7 @@ export function readUnchangedRequest(reader: BytesReader): SeenKeys {
   return { appliedIndex, keys };
 }
 
-/** How many items from `from` on make the next piece. */
+/** Returns the number of items in the piece that starts at index `from`. */
 export function pieceLength(items: Items, from: number): number {
   let sizeBytes = 0;
   let at = from;
@@ -129,7 +131,7 @@ export function pieceLength(items: Items, from: number): number {
   return at - from;
 }
 
-/** A piece: `header` and some items. */
+/** Encodes one piece of a response. */
 export function encodePiece(
   header: Record<string, unknown>,
   items: Items,
@@ -153,7 +155,7 @@ function writeItem(writer: BytesWriter, item: RecordView | undefined): void {
   writeRecordValue(writer, item);
 }
 
-/** Throws CodecError. */
+/** Decodes one piece of a response. Throws `CodecError`. */
 export function decodePiece(bytes: Uint8Array, inPlace = false): ManyReadPiece | Failure {
   const { header, reader } = openAnswer(bytes);
   if (!header.ok) return header;
@@ -181,7 +183,7 @@ export function decodePiece(bytes: Uint8Array, inPlace = false): ManyReadPiece |
   return { ...answer, rangeCounts, items };
 }
 
-/** The answer, put together from all its items. */
+/** Builds the response from its first piece and all its items. */
 export function assembled(piece: ManyReadPiece, items: Items): ManyReadAnswer {
   const { partition, appliedIndex, timeMs, keyCount, rangeCounts } = piece;
   let at = keyCount;

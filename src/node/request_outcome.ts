@@ -1,5 +1,6 @@
-// Tracks the outcome of a request that takes several attempts or steps. The outcome starts as "none"
-// and can only move to "unknown", so a later rejection cannot deny an earlier effect (RULES 14).
+// Tracks the outcome of a request that takes several attempts or steps. The outcome starts as
+// `none` and can only move to `unknown`, so a later rejection cannot deny an earlier effect
+// (invariant: outcome-per-call).
 
 import { failure } from "./failure.ts";
 import type { Failure } from "./api_types.ts";

@@ -1,4 +1,4 @@
-// The cluster as this node sees it, for `GET /cluster`.
+// Builds the response of `GET /cluster` from this node's view of the cluster.
 
 import type { NodeId } from "../../base/ids.ts";
 import type { Member, Move, PartitionEntry } from "../../partition/mod.ts";
@@ -75,7 +75,7 @@ export function clusterView(parts: ViewParts): ClusterView {
   };
 }
 
-/** Replicas of data partitions by the node that holds them, or is about to. */
+/** Counts the data replicas on each node, including those that a move is adding. */
 function replicaCounts({ map }: Topology): Map<NodeId, number> {
   const counts = new Map<NodeId, number>();
   for (const entry of map.partitions.slice(1)) {

@@ -1,16 +1,16 @@
-// Elections as this node lives them: the terms that its replicas lead in, and how long each group was without a
-// leader in sight.
+// Election statistics: records the elections that local replicas win, and how long each group has
+// no known leader.
 
 import type { NodeId, PartitionId, Term } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { Meters } from "../meters.ts";
 import type { Journal } from "./journal.ts";
 
-/** What a replica knows of its group's leader. */
+/** A replica's view of its group's leadership. */
 interface Electorate {
   readonly group: PartitionId;
   readonly term: Term;
-  /** 0: none. */
+  /** The leader's replica ID, or 0 if none is known. */
   readonly leader: number;
   readonly isLeader: boolean;
 }
@@ -20,9 +20,9 @@ export class Elections {
   readonly #nodeId: NodeId;
   readonly #journal: Journal;
   readonly #meters: Meters;
-  /** Terms that replicas here were last elected in. */
+  /** The last term that each local replica won. */
   readonly #wonTerms = new Map<PartitionId, Term>();
-  /** Monotonic times at which replicas here lost sight of a leader. */
+  /** The monotonic time at which each leaderless replica lost its leader. */
   readonly #leaderlessSinceMs = new Map<PartitionId, number>();
 
   constructor(clock: Clock, nodeId: NodeId, journal: Journal, meters: Meters) {
@@ -32,7 +32,10 @@ export class Elections {
     this.#meters = meters;
   }
 
-  /** Call whenever a replica here has found or lost a leader, or has become one. */
+  /**
+   * Records a change of leadership. Call whenever a local replica finds, loses or becomes the
+   * leader.
+   */
   note({ group: partition, term, leader, isLeader }: Electorate): void {
     const nowMs = this.#clock.monotonicMs();
     const sinceMs = this.#leaderlessSinceMs.get(partition);
@@ -48,7 +51,9 @@ export class Elections {
     this.#journal.note("elected", this.#nodeId, { partition, term });
   }
 
-  /** How long no leader of the partition has been known here; undefined while one is. */
+  /**
+   * Returns how long this node has known no leader of the partition, or undefined if it knows one.
+   */
   leaderlessMs(partition: PartitionId): number | undefined {
     const sinceMs = this.#leaderlessSinceMs.get(partition);
     return sinceMs === undefined ? undefined : this.#clock.monotonicMs() - sinceMs;

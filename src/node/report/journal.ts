@@ -1,12 +1,12 @@
-// Events of this node and of the cluster, newest last: a bounded list for operators. Nothing may depend on an entry
-// being there.
+// Bounded in-memory log of node and cluster events, for operators. Old entries are dropped, so no
+// logic may depend on an entry being present.
 
 import type { NodeId, PartitionId, Term } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
 
-/** Events that only the node itself notices; other nodes learn of them from its reports. */
+/** Events that only the affected node observes. Other nodes receive them in its reports. */
 const OWN_KINDS = ["started", "elected", "disk-low", "disk-room", "disk-slow"] as const;
-/** Events that every node notices, in the map or by gossip. */
+/** Events that every node observes through the cluster map or gossip. */
 const SHARED_KINDS = [
   "suspect",
   "dead",
@@ -22,42 +22,50 @@ const SHARED_KINDS = [
 ] as const;
 type HappeningKind = typeof OWN_KINDS[number] | typeof SHARED_KINDS[number];
 
-/** One event, or several of one kind in a row. */
+/** One event, or a burst of events of one kind. Sent between nodes: see `wire_types.ts`. */
 export interface Happening {
-  /** Ascending within one life of the node; stays when the entry grows. */
+  /**
+   * ID that increases within one run of the node. It stays the same when events are merged into the
+   * entry.
+   */
   readonly id: number;
-  /** Ascends whenever an entry is added or grows, so that a reader can ask for news only. */
+  /**
+   * Sequence number of the entry's last update, with which a reader requests only newer changes.
+   */
   readonly change: number;
-  /** By the wall clock of the node that noticed it. */
+  /** Wall-clock time on the node that observed the event. */
   readonly atMs: number;
   readonly kind: HappeningKind;
-  /** The node that it happened to. */
+  /** The node that the event concerns. */
   readonly nodeId: NodeId;
-  /** How often in a row. */
+  /** Number of events merged into this entry. */
   readonly count: number;
-  /** The first few partitions concerned. */
+  /** The first `PARTITIONS_NAMED_MAX` partitions affected. */
   readonly partitions: readonly PartitionId[];
-  /** Of the last election. */
+  /** Term of the last election. */
   readonly term?: Term;
-  /** Of the slowest sync. */
+  /** Duration of the slowest sync. */
   readonly durationMs?: number;
-  /** Nodes that get a replica and that give one up, by a move. */
+  /** For a move, the nodes that gain (`to`) and lose (`from`) a replica. */
   readonly to?: readonly NodeId[];
   readonly from?: readonly NodeId[];
 }
 
-/** Details of a happening beside its kind and its node. */
+/** The optional fields of an event. */
 type HappeningDetails =
   & { readonly partition?: PartitionId }
   & Pick<Happening, "term" | "durationMs" | "to" | "from">;
 
 export const HAPPENINGS_KEPT_MAX = 200;
 const PARTITIONS_NAMED_MAX = 8;
-/** Happenings of one kind so close together are one entry: a node that dies costs many elections. */
+/**
+ * Maximum gap between events that are merged into one entry. A single node failure causes many
+ * elections.
+ */
 const ROW_GAP_MS = 2_000;
-/** An entry takes events for this long at most, so that a steady trickle makes several. */
+/** Maximum time that one entry covers, so that a steady trickle of events produces several. */
 const ROW_MS_MAX = 10_000;
-/** Kinds whose events share an entry. A move names its nodes and has one of its own. */
+/** Kinds of events that are merged. Moves are not, because each lists its own nodes. */
 const ROWS: ReadonlySet<HappeningKind> = new Set(["elected", "disk-slow"]);
 const OWN: ReadonlySet<HappeningKind> = new Set(OWN_KINDS);
 
@@ -77,7 +85,7 @@ export class Journal {
     this.#clock = clock;
   }
 
-  /** The position of a reader that has seen everything. */
+  /** The sequence number of the latest change. */
   get changes(): number {
     return this.#changes;
   }
@@ -123,13 +131,13 @@ export class Journal {
     if (this.#kept.length > HAPPENINGS_KEPT_MAX) this.#kept.shift();
   }
 
-  /** Entries that were added or have grown since `change`, oldest first. */
+  /** Returns the entries added or updated after `change`, oldest first. */
   since(change: number): Happening[] {
     return this.#kept.map(({ happening }) => happening)
       .filter((happening) => happening.change > change);
   }
 
-  /** As `since`, without the events that every node notices. */
+  /** Does the same as `since`, but omits the events that every node observes. */
   ownSince(change: number): Happening[] {
     return this.since(change).filter(({ kind }) => OWN.has(kind));
   }

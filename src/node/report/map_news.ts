@@ -1,16 +1,20 @@
-// What changed between two maps, as entries of the journal: members that come and go, moves that begin and end.
+// Derives cluster events from changes of the cluster map: members that join or leave, and moves
+// that start or finish.
 
 import { META_PARTITION, type NodeId } from "../../base/ids.ts";
 import type { ClusterMap, Member, PartitionEntry } from "../../partition/mod.ts";
 import type { Journal } from "./journal.ts";
 
-/** Notes in `journal` how `after` differs from `before`; the first map that a node sees is no news. */
+/**
+ * Records the differences between two maps in `journal`. The first map that a node sees produces no
+ * events.
+ */
 export function noteMapChange(journal: Journal, before: ClusterMap, after: ClusterMap): void {
   if (before.members.length === 0) return;
   noteMembers(journal, before.members, after.members);
   for (const entry of after.partitions) {
     const old = before.partitions[entry.partition];
-    // Entries are immutable: the same object means no change.
+    // Entries are immutable, so an identical object is unchanged.
     if (old !== undefined && old !== entry) noteMove(journal, old, entry);
   }
 }
@@ -32,7 +36,7 @@ function noteMembers(
 
 function noteMove(journal: Journal, before: PartitionEntry, after: PartitionEntry): void {
   const { partition } = after;
-  // The meta group's voters follow the members, whose coming and going is noted already.
+  // The meta group's moves follow from membership changes, which are already recorded.
   if (partition === META_PARTITION) return;
   const [old, now] = [before.move, after.move];
   if (old !== undefined && old.beganEpoch !== now?.beganEpoch) {

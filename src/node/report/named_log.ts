@@ -1,12 +1,16 @@
-// Log lines for people: another member goes by its name, and its id stands beside it.
+// Logger decorator that replaces a member's node ID with its name, and keeps the ID in a separate
+// field.
 
 import type { NodeId } from "../../base/ids.ts";
 import type { Log } from "../../platform/ports.ts";
 
-/** Fields that name another member. */
+/** Log fields that hold a member's node ID. */
 const MEMBERS = ["peer", "member"] as const;
 
-/** `log`, in whose lines members are called what `nameOf` says; by their id where it does not know them. */
+/**
+ * Wraps `log` so that members appear under the name that `nameOf` returns. An unknown member keeps
+ * its ID.
+ */
 export function namedLog(log: Log, nameOf: (nodeId: NodeId) => string | undefined): Log {
   return {
     log(level, message, fields) {

@@ -1,5 +1,5 @@
-// A node's report for the dashboard: figures of the process, its replicas, its counters. Plain JSON values, so that it
-// travels between nodes as it is.
+// Builds a node's status report for the dashboard, with metrics of the process and of each replica.
+// Reports are sent between nodes as JSON: see `wire_types.ts`.
 
 import type { DurationHistogram } from "../../base/histogram.ts";
 import type { LogIndex, NodeId, PartitionId, ReplicaId, Term } from "../../base/ids.ts";
@@ -19,82 +19,85 @@ import type { Happening } from "./journal.ts";
 import type { Meters } from "../meters.ts";
 import type { Topology } from "../topology.ts";
 
-/** Work that is timed: requests by operation, syncs of the log, applying entries. */
+/** The timed activities: client operations, WAL syncs and applying entries. */
 const WORKS = ["put", "get", "scan", "txn", "delete", "batch", "sync", "apply"] as const;
 type Work = typeof WORKS[number];
 
-/** A {@linkcode DurationHistogram} since the node's start. */
+/** The contents of a {@linkcode DurationHistogram} since the node started. */
 interface WorkCount {
   readonly count: number;
   readonly sumSeconds: number;
-  /** By DURATION_BOUNDS_SECONDS; not cumulative. */
+  /** Count per bucket of `DURATION_BOUNDS_SECONDS`, not cumulative. */
   readonly counts: readonly number[];
 }
 
-/** Keys that a transaction over several partitions has long kept locked. */
+/** Keys that cross-partition transactions have kept locked for a long time. */
 export interface LockReport {
   readonly forMs: number;
   readonly count: number;
-  /** Some of them, one character a byte. */
+  /** A sample of the keys, with one character per byte. */
   readonly keys: readonly string[];
-  /** Those that the oldest transaction waits for, this one included. */
+  /** The participants of the oldest transaction, including this partition. */
   readonly partitions: readonly PartitionId[];
 }
 
-/** Locks are told of from this age on: the leaders have ended them before, if they could. */
+/** Age from which locks are reported. Recovery has resolved them by then if it can. */
 const OLD_LOCK_MS = 3_000;
 const KEYS_TOLD_MAX = 3;
 
-/** One replica on the node that reports. */
+/** Status of one replica on the reporting node. */
 export interface ReplicaReport {
   readonly partition: PartitionId;
   readonly replicaId: ReplicaId;
   readonly role: "leader" | "voter" | "learner" | "none";
   readonly term: Term;
   readonly commitIndex: LogIndex;
-  /** Entries committed and not yet applied here. */
+  /** Number of entries that are committed but not yet applied. */
   readonly unapplied: number;
-  /** On the leader: by node, how many entries it is not known to hold yet. Nodes that hold all are left out. */
+  /** Replication lag in entries by node, omitting nodes without lag. Only the leader reports it. */
   readonly behind?: Readonly<Record<NodeId, number>>;
   readonly keys?: number;
   readonly asleep?: true;
-  /** On the leader: locks that are old. */
+  /** Long-held locks. Only the leader reports them. */
   readonly locks?: LockReport;
-  /** How long no leader has been known here. */
+  /** Time for which the replica has known no leader. */
   readonly leaderlessMs?: number;
-  /** As `health` of PartitionView, if it is neither `ok` nor `no-leader`. */
+  /** The `health` of `PartitionView`, if it is neither `ok` nor `no-leader`. */
   readonly trouble?: string;
 }
 
 export interface NodeReport {
   readonly version: string;
-  /** Starts of this data directory so far: with it, positions in the journal are of this life. */
+  /**
+   * Number of starts of this data directory, which identifies the run that event positions refer
+   * to.
+   */
   readonly boots: number;
   readonly uptimeMs: number;
-  /** Resident memory, where the platform can tell. */
+  /** Resident memory, if the platform reports it. */
   readonly memoryBytes?: number;
-  /** Part of the memory that it may use, or of what a partition can hold, that is in use. */
+  /** Fraction in use of the memory limit or of a partition's maximum size, whichever is higher. */
   readonly memoryFill?: number;
-  /** Writes that store values are refused for lack of memory. */
+  /** Whether writes that store values are rejected for lack of memory. */
   readonly memoryFull?: boolean;
   readonly logBytes: number;
   readonly diskFreeBytes: number;
-  /** Writes are refused for lack of space. */
+  /** Whether writes are rejected for lack of disk space. */
   readonly diskLow: boolean;
-  /** Syncs have taken too long lately: other nodes lead if they can. */
+  /** Whether recent syncs were slow, in which case leadership moves to other nodes if possible. */
   readonly diskSlow?: boolean;
   readonly requestsInFlight: number;
   readonly requestsPerSecond: number;
-  /** Where clients of Redis clusters reach this node; absent if they don't. */
+  /** Advertised address of the Redis cluster-mode port, if it is enabled. */
   readonly redis?: string;
-  /** The replicas of a member that is silent for this long are built anew elsewhere. */
+  /** Time after which an unreachable member's replicas are rebuilt elsewhere. */
   readonly deadAfterMs: number;
   readonly work: Readonly<Record<Work, WorkCount>>;
   readonly replicas: readonly ReplicaReport[];
   readonly sends: readonly SnapshotSend[];
-  /** New since the asker's position. */
+  /** Events after the position in the request. */
   readonly happenings: readonly Happening[];
-  /** The asker's next position. */
+  /** The position to send in the next request. */
   readonly changes: number;
 }
 
@@ -113,7 +116,10 @@ interface ReportParts {
   readonly startedMs: number;
 }
 
-/** This node's report, but for its journal. `redis`: where clients of Redis clusters reach it. */
+/**
+ * Returns this node's report without its events. `redis` is the advertised address of its
+ * cluster-mode port.
+ */
 export function nodeReport(
   parts: ReportParts,
   redis: string | undefined,
@@ -161,7 +167,7 @@ function workCounts({ requests, sync, apply }: Meters): Record<Work, WorkCount> 
   };
 }
 
-/** `leaderlessMs`: how long this node has known no leader of it. */
+/** Returns one replica's status. `leaderlessMs` is how long it has known no leader. */
 function replicaReport(
   hosted: Hosted,
   topology: Topology,

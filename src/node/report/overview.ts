@@ -1,5 +1,6 @@
-// The reports of all other nodes, for the dashboard: asked for over the links once a second while a dashboard is open.
-// Nothing is decided by them, but whether an operator may stop this node: then they are asked for anew.
+// Collects the status reports of all nodes for the dashboard, polling once per second while a
+// dashboard is open. The cached reports are only displayed; the safe-to-stop check requests fresh
+// ones.
 
 import type { NodeId } from "../../base/ids.ts";
 import { decodePlainAnswer, encodeReportRequest, readable } from "../forward.ts";
@@ -8,27 +9,27 @@ import type { NodeReport } from "./node_report.ts";
 import type { NodeParts } from "../routing/node_parts.ts";
 
 const INTERVAL_MS = 1_000;
-/** After a change the others are asked at once, but no more often than this. */
+/** Minimum interval between polls. A change triggers a poll as soon as this allows. */
 const INTERVAL_MIN_MS = 200;
 const ANSWER_TIMEOUT_MS = 1_000;
 
 interface OverviewParts extends NodeParts {
   readonly journal: Journal;
-  /** This node's report, without its journal. */
+  /** Returns this node's report without its events. */
   report(): Omit<NodeReport, "happenings" | "changes">;
 }
 
-/** A member's last report. */
+/** A member's latest report. */
 export interface KnownReport {
   readonly report: NodeReport;
-  /** Time since it came. */
+  /** Time since the report arrived. */
   readonly ageMs: number;
 }
 
 interface Heard {
   report: NodeReport;
   atMs: number;
-  /** Happenings since the node's last start, by id. */
+  /** The member's events since its last start, by ID. */
   readonly happenings: Map<number, Happening>;
 }
 
@@ -45,11 +46,12 @@ export class Overview {
   }
 
   /**
-   * Keeps the reports fresh until the returned function is called, and calls `onChange` whenever this node
-   * learns of another leader, link, member state or map: often many times in a turn.
+   * Keeps the reports current until the returned function is called. Calls `onChange` whenever a
+   * leader, a connection, a member's state or the map changes, which can be many times per turn of
+   * the event loop.
    */
   follow(onChange: () => void): () => void {
-    // Two followers may hand in the same function; each counts.
+    // The wrapper gives each subscriber its own entry, even if two pass the same function.
     const follower = () => onChange();
     this.#followers.add(follower);
     this.#nextMs = 0;
@@ -59,14 +61,17 @@ export class Overview {
     };
   }
 
-  /** Something that the dashboard shows has changed. */
+  /**
+   * Notifies subscribers that something on the dashboard has changed, and brings the next poll
+   * forward.
+   */
   changed(): void {
     if (this.#followers.size === 0) return;
     this.#nextMs = Math.min(this.#nextMs, this.#lastMs + INTERVAL_MIN_MS);
     for (const follower of this.#followers) follower();
   }
 
-  /** Call at every tick of the node. */
+  /** Polls the other nodes when that is due. Call on every tick. */
   tick(): void {
     const { clock, nodeId, topology, transport } = this.#parts;
     if (this.#followers.size === 0) return;
@@ -81,7 +86,7 @@ export class Overview {
     }
   }
 
-  /** By node, this one included. */
+  /** Returns the latest report of each node, including this one. */
   reports(): Map<NodeId, KnownReport> {
     const { nodeId, clock, journal, report } = this.#parts;
     const nowMs = clock.monotonicMs();
@@ -95,14 +100,17 @@ export class Overview {
     return known;
   }
 
-  /** What happened, as this node and those that report tell it; by their wall clocks, oldest first. */
+  /** Returns the events of all reporting nodes, oldest first by their wall clocks. */
   happenings(): Happening[] {
     const all = this.#parts.journal.since(0);
     for (const { happenings } of this.#heard.values()) all.push(...happenings.values());
     return all.sort((a, b) => a.atMs - b.atMs).slice(-HAPPENINGS_KEPT_MAX);
   }
 
-  /** This node's report for another one, which has its journal up to `change` of the life `boots`. */
+  /**
+   * Returns this node's report for a peer that has its events up to position `change` of run
+   * `boots`.
+   */
   reportFor(boots: number, change: number): NodeReport {
     const { journal, report } = this.#parts;
     const own = report();
@@ -110,7 +118,10 @@ export class Overview {
     return { ...own, happenings, changes: journal.changes };
   }
 
-  /** What every member says of its replicas now, by node, this one included. Members that don't answer are left out. */
+  /**
+   * Requests the current replica status of every member, including this node. Members that do not
+   * respond are omitted.
+   */
   async askAll(): Promise<Map<NodeId, NodeReport["replicas"]>> {
     const { nodeId, topology, report } = this.#parts;
     const others = topology.map.members.filter((member) => member.nodeId !== nodeId);
@@ -137,14 +148,14 @@ export class Overview {
     const result = await this.#parts.transport.request(to, body, ANSWER_TIMEOUT_MS);
     if (result.kind !== "answered") return undefined;
     const report = readable(decodePlainAnswer<Partial<NodeReport>>, result.body);
-    // A node of another version answers that it does not know the question.
+    // A version that does not support the request responds with an error.
     return report !== undefined && isReport(report) ? report : undefined;
   }
 
   #take(from: NodeId, report: NodeReport, atMs: number): void {
     let heard = this.#heard.get(from);
     if (heard === undefined || heard.report.boots !== report.boots) {
-      // The node has restarted: its earlier happenings are dropped, and its ids begin anew.
+      // The node has restarted, so its event IDs start again and its earlier events are dropped.
       heard = { report, atMs, happenings: new Map() };
       this.#heard.set(from, heard);
     }
@@ -158,7 +169,7 @@ export class Overview {
   }
 }
 
-/** Whether it has the members that this node's code relies on. */
+/** Returns whether a response has the fields that this node relies on. */
 function isReport(report: Partial<NodeReport>): report is NodeReport {
   const { uptimeMs, happenings, replicas, sends } = report;
   return typeof uptimeMs === "number" && [happenings, replicas, sends].every(Array.isArray) &&

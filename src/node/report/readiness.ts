@@ -1,5 +1,6 @@
-// Whether a node is ready for clients: loaded, a member, and caught up with every leader; and what keeps it from its full
-// service.
+// Readiness check and health warnings. A node becomes ready when it has loaded its data, is a
+// member, and has caught up with the leader of each of its partitions. Warnings report degraded
+// service independently of readiness.
 
 import { type LogIndex, META_PARTITION, type PartitionId } from "../../base/ids.ts";
 import {
@@ -22,24 +23,27 @@ import type { Elections } from "./elections.ts";
 
 type Replica = Exclude<Hosted, { kind: "damaged" }>["replica"];
 
-/** A node's answer to `/health/ready`. */
+/** The response of `/health/ready`. */
 export interface Readiness {
   readonly ready: boolean;
-  /** "ok", or what it waits for, in words. */
+  /** "ok", or a description of what the node is waiting for. */
   readonly reason: string;
-  /** What ails it, ready or not; absent if nothing does. */
+  /** Health warnings, whether or not the node is ready. Absent if there are none. */
   readonly troubles?: readonly Trouble[];
 }
 
 export interface Trouble {
   readonly code: "disk-full" | "disk-slow" | "memory-full" | "no-leader";
-  /** For people. */
+  /** Human-readable description. */
   readonly detail: string;
 }
 
-/** Without a leader for this long, a partition is in trouble; handing over takes some milliseconds. */
+/**
+ * Time without a leader after which a partition triggers a warning. A leadership transfer takes
+ * only milliseconds.
+ */
 const LEADERLESS_MS = 1_000;
-/** Partitions that a text names. */
+/** Maximum number of partitions listed in a warning. */
 const NAMED_MAX = 8;
 
 export function troublesOf(
@@ -80,24 +84,24 @@ interface HoldingsParts {
   readonly looks: LeaderLooks;
 }
 
-/** Looks at a time. */
+/** Maximum number of concurrent probes of leaders' applied indexes. */
 const LOOKS_MAX = 32;
-/** A replica that reaches its leader's position of this long ago has caught up with it. */
+/** A replica has caught up if it reaches its leader's probed index within this time. */
 const CATCH_UP_MS_MAX = 5_000;
 
 interface Look {
   readonly atMs: number;
-  /** The leader's position then; undefined until it has answered. */
+  /** The leader's applied index, or undefined until it responds. */
   index?: LogIndex;
 }
 
 /**
- * Whether the node holds what the map gives it. That begins with its start: replicas that later moves bring or take away
- * change nothing.
+ * Tracks whether the node has caught up on the replicas that the map assigned to it at startup.
+ * Replicas that later moves add or remove do not affect readiness.
  */
 export class Holdings {
   readonly #parts: HoldingsParts;
-  /** Followers that have caught up with their leaders since the start. */
+  /** Followers that have caught up with their leaders since startup. */
   readonly #current = new Set<Replica>();
   readonly #looks = new Map<Replica, Look>();
   #isWhole = false;
@@ -107,7 +111,10 @@ export class Holdings {
     this.#parts = parts;
   }
 
-  /** Call at every tick until it is true: the node has held all that the map gave it at its start. */
+  /**
+   * Returns whether the node has, at some point since startup, caught up on all its replicas. Call
+   * on every tick until it returns true.
+   */
   becomesWhole(): boolean {
     if (this.#isWhole) return true;
     this.#lookAtLeaders();
@@ -119,14 +126,14 @@ export class Holdings {
     return true;
   }
 
-  /** Why the node is not ready, or undefined. */
+  /** Returns why the node is not ready, or undefined if it is. */
   obstacle(): string | undefined {
     const { hosting, keeper: { record }, topology } = this.#parts;
     if (!hosting.isLoaded) {
       return record.clusterId === "" ? "not in a cluster yet" : "loading its data";
     }
     if (topology.member(record.nodeId) === undefined) return "not a member of the cluster";
-    // One partition without a leader is no reason to keep the requests for all others away.
+    // One leaderless partition is no reason to turn away requests for all the others.
     if (this.#isWhole && isCutOff(hosting)) return "no leader in reach";
     for (const hosted of hosting.all()) {
       if (!this.#counts(hosted.partition)) continue;
@@ -145,8 +152,8 @@ export class Holdings {
   }
 
   /**
-   * A replica that a move takes away does not count; nor does one that a move brings, unless the node has yet to be
-   * filled for the first time.
+   * Returns whether the partition affects readiness. A replica that a move is removing does not.
+   * One that a move is adding does only while a new node is being filled for the first time.
    */
   #counts(partition: PartitionId): boolean {
     if (partition === META_PARTITION) return true;
@@ -159,7 +166,7 @@ export class Holdings {
 
   #obstacleIn(hosted: Hosted): string | undefined {
     if (hosted.kind === "damaged") {
-      // If the replica's id is lost, the map may have none here any more.
+      // If the replica's ID was lost, the map may no longer assign a replica to this node.
       return hosted.replicaId === NONE ? undefined : "replica is damaged";
     }
     const { replica } = hosted;
@@ -172,8 +179,8 @@ export class Holdings {
   }
 
   /**
-   * A follower can't tell by itself that it is behind: it hears of commits only up to what it is known to have. So its
-   * leader is asked.
+   * Probes the leaders' applied indexes. A follower cannot detect its own lag, because the commit
+   * index that it receives is capped at its match index.
    */
   #lookAtLeaders(): void {
     const nowMs = this.#parts.clock.monotonicMs();
@@ -199,11 +206,14 @@ export class Holdings {
     if (look.index === undefined) this.#looks.delete(replica);
   }
 
-  /** Partitions with fewer copies than they should have, of which the next one comes here. */
+  /**
+   * Returns the number of under-replicated partitions whose next replica will be placed on this
+   * node.
+   */
   #copiesToCome(): number {
     const { keeper: { record }, topology: { map } } = this.#parts;
     if (this.#planned?.map !== map) {
-      // Which members are silent does not matter: a copy that can't be made now is missing all the same.
+      // Member liveness is ignored, because a replica that cannot be created now is still missing.
       const count = planMoves(map, ALL_WELL).steps.filter((step) =>
         !isCalm(step) && step.command.kind === "beginMove" &&
         step.command.add.includes(record.nodeId)

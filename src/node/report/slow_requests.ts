@@ -1,31 +1,31 @@
-// The log of slow requests: one line each, with where its time went, at most a few a second. Never logs a value,
-// and only the beginning of a key.
+// Slow request log. Writes one rate-limited line per slow request, with a breakdown of its time. It
+// never logs a value, and logs only a prefix of a key.
 
 import { LineAllowance } from "../../base/line_allowance.ts";
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import type { Clock, Log } from "../../platform/ports.ts";
 import type { Hosting } from "../hosting/hosting.ts";
 
-/** Of a path. */
+/** Maximum logged length of a request's path. */
 const TARGET_LENGTH_MAX = 100;
 
-/** A request that has been answered. */
+/** A completed request. */
 interface AnsweredRequest {
-  /** As `put`, or `peer write` for what another node forwarded here. */
+  /** The operation, such as `put`, or `peer write` for a forwarded write. */
   readonly operation: string;
-  /** Path, or nothing. */
+  /** The request's path, if it has one. */
   readonly target?: string;
-  /** HTTP status. */
+  /** The HTTP status of the response. */
   readonly status?: number;
-  /** The node that forwarded it. */
+  /** The node that forwarded the request. */
   readonly from?: string;
   readonly partition: PartitionId | undefined;
-  /** The log index of a write that succeeded; `read` if it was a read. */
+  /** The log index of a successful write, or `read` for a read. */
   readonly index: LogIndex | "read" | undefined;
   readonly startedMs: number;
 }
 
-/** Where the time went, in ms. Disk and replication run side by side. */
+/** Breakdown of a request's time. The local fsync and replication overlap. */
 type Spent =
   & { readonly ledHere: boolean }
   & Partial<
@@ -36,11 +36,11 @@ export class SlowRequests {
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #hosting: Hosting;
-  /** Infinity: never. */
+  /** The threshold, or Infinity if the log is disabled. */
   readonly #slowMs: number;
   readonly #lines = new LineAllowance();
 
-  /** @param slowMs undefined turns it off */
+  /** @param slowMs the threshold, or undefined to disable the log */
   constructor(clock: Clock, log: Log, hosting: Hosting, slowMs: number | undefined) {
     this.#clock = clock;
     this.#log = log;
@@ -52,7 +52,7 @@ export class SlowRequests {
     return durationMs >= this.#slowMs;
   }
 
-  /** Tells of a request that was answered just now. */
+  /** Logs a slow request that has just completed. */
   tell(request: AnsweredRequest): void {
     const nowMs = this.#clock.monotonicMs();
     const left = this.#lines.take(nowMs);
@@ -84,7 +84,7 @@ export class SlowRequests {
     nowMs: number,
   ): Spent {
     const replica = this.#replica(partition);
-    // The leader's own log has the details of a forwarded request.
+    // For a forwarded request, the leader logs the breakdown.
     if (replica === undefined || !replica.isLeader) return { ledHere: false };
     if (index === "read") {
       const readIndexMs = replica.times.longestRoundMs(startedMs, nowMs);
@@ -108,7 +108,7 @@ export class SlowRequests {
   }
 }
 
-/** To tenths. */
+/** Rounds to one decimal place. */
 function rounded(ms: number): number {
   return Math.round(ms * 10) / 10;
 }

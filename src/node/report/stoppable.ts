@@ -1,5 +1,6 @@
-// Whether an operator may stop this node, or take its disk, now. Pure; goes by what the members say of their replicas.
-// Must never count on a replica that is not whole, nor on one whose node does not answer.
+// Safe-to-stop check: decides from the members' replica reports whether every partition keeps its
+// quorum if this node is stopped or loses its disk. It never counts a replica that is unhealthy or
+// lagging, or whose node did not respond.
 
 import { META_PARTITION, type NodeId } from "../../base/ids.ts";
 import {
@@ -10,21 +11,24 @@ import {
 } from "../../partition/mod.ts";
 import type { ReplicaReport } from "./node_report.ts";
 
-/** A node's answer to `/health/stoppable`. */
+/** The response of `/health/stoppable`. */
 export interface Stoppable {
   readonly stoppable: boolean;
-  /** "ok", or what stopping the node would cost. */
+  /** "ok", or the consequences of stopping the node. */
   readonly reason: string;
 }
 
-/** Entries that a voter may lack: in a busy group some are always on their way. */
+/** Maximum lag of a voter that counts as caught up. A busy group always has entries in flight. */
 const BEHIND_MAX = 100;
-/** Partitions that the reason names. */
+/** Maximum number of partitions listed in the reason. */
 const NAMED_MAX = 3;
 
 type Reports = ReadonlyMap<NodeId, readonly ReplicaReport[]>;
 
-/** Why `nodeId` should not be stopped now, or undefined. `reports`: of the members that answer. */
+/**
+ * Returns why `nodeId` should not be stopped now, or undefined if it can be. `reports` covers the
+ * members that responded.
+ */
 export function stopObstacle(
   map: ClusterMap,
   nodeId: NodeId,
@@ -60,7 +64,10 @@ function byPartition(reports: Reports): Map<number, Map<NodeId, ReplicaReport>> 
   return told;
 }
 
-/** What speaks against it, as the end of a sentence about the partition; undefined if it would go on without the node. */
+/**
+ * Returns the consequence for one partition as the end of a sentence, or undefined if it stays
+ * available without the node.
+ */
 function costOf(
   entry: PartitionEntry,
   nodeId: NodeId,
@@ -77,7 +84,7 @@ function costOf(
       (replica.role === "leader" || replica.role === "voter") &&
       (leading?.behind?.[ref.nodeId] ?? 0) <= BEHIND_MAX;
   };
-  // While voters change, both the old and the new ones have to agree.
+  // During a move, both the old and the new voter set need a majority.
   for (const voters of [entry.replicas, intendedVoters(entry)]) {
     if (!voters.some((ref) => ref.nodeId === nodeId)) continue;
     if (leading === undefined) return "has no leader";

@@ -23,7 +23,7 @@ type Paths<T> = T extends string ? (string extends T ? ":string" : `=${T}`)
   : T extends number ? ":number"
   : T extends boolean ? `=${T}`
   : T extends readonly (infer Element)[] ? `[]${Paths<Element>}`
-  : T extends object ? `${Variant<T>}.${PropertyPaths<T, SerializedKey<T>>}`
+  : T extends object ? Variant<T> | `${Variant<T>}.${PropertyPaths<T, DataKey<T>>}`
   : never;
 
 type PropertyPaths<T, Key> = Key extends keyof T & string
@@ -35,8 +35,8 @@ type Variant<T> = T extends { kind: infer Tag extends string } | { ask: infer Ta
   ? `(${Tag})`
   : "";
 
-/** The keys of `T` that appear in JSON. A record's value is sent as bytes. */
-type SerializedKey<T> = Exclude<keyof T, T extends RecordView ? "value" : never>;
+/** The keys of `T` except its discriminant, and except a record's value, which is sent as bytes. */
+type DataKey<T> = Exclude<keyof T, "kind" | "ask" | (T extends RecordView ? "value" : never)>;
 
 /** The paths that only one of the two types has. */
 type Difference<Internal, OnWire> =

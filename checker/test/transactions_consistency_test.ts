@@ -1,5 +1,5 @@
 // Tests which anomalies rule out which consistency models. The expectations come from Elle's public
-// tests (github.com/jepsen-io/elle, EPL 2.0) and the table in `transactions/README.md`.
+// tests (github.com/jepsen-io/elle, EPL 2.0) and the table in `checker/README.md`.
 
 import { assert, assertEquals } from "@std/assert";
 import { ruledOut, strongestOf, timeOrderOf, weakestOf } from "../transactions/consistency.ts";
@@ -41,7 +41,7 @@ const WEAKEST = {
 Deno.test("each anomaly rules out the models that are documented", () => {
   const actual = ANOMALY_TYPES.map((type) => [type, weakestOf(ruledOut([type])).sort().join(" ")]);
   assertEquals(Object.fromEntries(actual), WEAKEST);
-  const readme = Deno.readTextFileSync(new URL("../transactions/README.md", import.meta.url));
+  const readme = Deno.readTextFileSync(new URL("../README.md", import.meta.url));
   for (const [type, models] of Object.entries(WEAKEST)) {
     if (/-(process|realtime)$/.test(type)) continue;
     const row = readme.split("\n").find((line) => line.startsWith(`| \`${type}\` `));

@@ -4,6 +4,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { DEFAULTS } from "../../chaos/maelstrom/options.ts";
 import { lacks } from "../support/needs.ts";
+import { pageFile } from "../support/pages.ts";
 import { BenchTool, processesWith } from "./bench_tool.ts";
 import { NODES, runNodes, testNodes } from "./maelstrom_run.ts";
 
@@ -73,13 +74,12 @@ Deno.test({
 });
 
 Deno.test({
-  name: "the first example node in the README passes",
+  name: "the echo node of the tutorial passes",
   ignore: lacks("python3"),
   async fn() {
-    const manual = new URL("../../chaos/maelstrom/README.md", import.meta.url);
-    const [, source] = /```python\n(.*?)```/s.exec(Deno.readTextFileSync(manual))!;
+    const source = pageFile("docs/tutorials/maelstrom.md", "echo.py");
     const path = Deno.makeTempFileSync({ suffix: ".py" });
-    Deno.writeTextFileSync(path, source!);
+    Deno.writeTextFileSync(path, source);
     try {
       const { valid, reason } = await runNodes(`python3 ${path}`, "echo");
       assertEquals([valid, reason], [true, "every response echoes its request"]);

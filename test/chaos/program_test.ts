@@ -11,6 +11,7 @@ import { CommandLineError, commandWords } from "../../chaos/systems/program/word
 import { loopbackLayout } from "../../chaos/systems/places.ts";
 import type { System } from "../../chaos/types.ts";
 import { lacks } from "../support/needs.ts";
+import { pageFile } from "../support/pages.ts";
 import { BenchTool, processesWith, until } from "./bench_tool.ts";
 import { runEnough } from "./run_enough.ts";
 
@@ -196,7 +197,7 @@ Deno.test("a missing or non-executable program is reported with the reason", asy
     const [command, reason] of [
       ["./no-such-store {port}", "Cannot find the program ./no-such-store in "],
       ["no-such-store {port}", "Cannot find the program no-such-store on the PATH"],
-      ["chaos/README.md {port}", "it is not executable"],
+      ["checker/README.md {port}", "it is not executable"],
     ] as const
   ) {
     await withSystem(command, 1, async (system) => {
@@ -213,16 +214,16 @@ function judged(options: Partial<RunOptions>): Promise<RunRecord> {
   });
 }
 
-/** Writes the first Python example of the README to a file and returns its path. */
+/** Writes the example store of the how-to guide to a file and returns its path. */
 function manualStore(change: (source: string) => string = (source) => source): string {
-  const manual = Deno.readTextFileSync(`${ROOT}chaos/README.md`);
+  const source = pageFile("docs/how-to/test-your-own-system.md", "store.py");
   const path = Deno.makeTempFileSync({ prefix: "pontoon store ", suffix: ".py" });
-  Deno.writeTextFileSync(path, change(/```python\n(.*?)```/s.exec(manual)![1]!));
+  Deno.writeTextFileSync(path, change(source));
   return path;
 }
 
 Deno.test({
-  name: "the README's example store passes under kills",
+  name: "the how-to guide's example store passes under kills",
   ...needsPython,
   async fn() {
     const path = manualStore();

@@ -1,19 +1,19 @@
-// Runs the example program in the SDK's README and the example commands in the CLI's README.
+// Runs the example program of the SDK tutorial and the example commands in the CLI's README.
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { TestCluster } from "../support/cluster.ts";
+import { pageFile } from "../support/pages.ts";
 import { run } from "./terminal.ts";
 
 const ROOT = new URL("../../", import.meta.url);
-const SDK_PAGE = Deno.readTextFileSync(new URL("src/client/README.md", ROOT));
 const CLI_PAGE = Deno.readTextFileSync(new URL("src/cli/README.md", ROOT));
 /** The cluster URL that the examples use. */
 const TOUR_URL = "http://127.0.0.1:7001";
 const ONE_NODE = { nodes: 1, flags: ["--partitions", "4"] };
 
-Deno.test("the SDK README's example program runs", async () => {
+Deno.test("the SDK tutorial's program runs", async () => {
   await using cluster = TestCluster.start(ONE_NODE);
-  const program = /```ts\n([^]*?)```/.exec(SDK_PAGE)![1];
+  const program = pageFile("docs/tutorials/sdk.md", "tour.ts");
   const dir = Deno.makeTempDirSync({ prefix: "pontoon-tour-" });
   try {
     const source = program.replace("./src/", new URL("src/", ROOT).href)

@@ -103,7 +103,7 @@ export class MemberWatch {
         member: name,
         roundTripMs: Math.round(transport.distanceMs(nodeId)),
         remedy:
-          "keep the voters in one region; elsewhere use copies in memory, as scripts/deploy/EDGE.md says",
+          "keep the voters in one region, and use client-side caches elsewhere (docs/how-to/edge-caching.md)",
       });
     }
     this.#far = new Map(far.map(({ nodeId }) => [nodeId, this.#far.has(nodeId)]));

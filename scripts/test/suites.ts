@@ -123,6 +123,7 @@ export const SUITES: readonly Suite[] = [
   { path: "test/mutants/catalogue_test.ts", ...UNIT },
   { path: "test/boundaries_test.ts", ...UNIT },
   { path: "test/links_test.ts", ...UNIT },
+  { path: "test/docs/page_steps_test.ts", ...UNIT },
   { path: "checker", ...UNIT },
   { path: "test", ...PROCESSES },
   { path: "chaos", ...PROCESSES },

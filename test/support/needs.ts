@@ -6,12 +6,14 @@ const ROOT = new URL("../../", import.meta.url);
 /** The executable and the Debian package of each optional program. */
 const PROGRAMS = {
   chromium: { program: "chromium", apt: "chromium" },
+  curl: { program: "curl", apt: "curl" },
   etcd: { program: "etcd", apt: "etcd-server" },
   faketime: { program: "faketime", apt: "faketime" },
   h2load: { program: "h2load", apt: "nghttp2-client" },
   node: { program: "node", apt: "nodejs" },
   nft: { program: "nft", apt: "nftables" },
   openssl: { program: "openssl", apt: "openssl" },
+  pgrep: { program: "pgrep", apt: "procps" },
   postgres: { program: "postgres", apt: "postgresql" },
   promtool: { program: "promtool", apt: "prometheus" },
   python3: { program: "python3", apt: "python3" },

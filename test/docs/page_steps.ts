@@ -1,0 +1,65 @@
+// Parses a page into the steps that a reader performs. Every code block must be one of these:
+//
+// - A block with `title="NAME"` is saved as that file. A later command must use the file.
+// - An `sh` block holds one command per line.
+// - A `console` block holds commands after `$ `, each followed by its expected output. In the
+//   output, `…` matches any text, and a number matches any number.
+//
+// A command must exit with 0, unless it ends in the comment `# exit code N`.
+
+import type { CodeBlock } from "../support/pages.ts";
+
+export interface SaveStep {
+  readonly file: string;
+  readonly source: string;
+}
+
+export interface CommandStep {
+  readonly command: string;
+  readonly exitCode: number;
+  /** Expected standard output. Undefined if the page does not show it. */
+  readonly output: string | undefined;
+}
+
+export type Step = SaveStep | CommandStep;
+
+function parseCommand(line: string, output?: string): CommandStep {
+  const [command, exitCode = "0"] = line.split(/ # exit code (\d+)$/);
+  return { command, exitCode: Number(exitCode), output };
+}
+
+function parseBlock({ language, file, source }: CodeBlock): Step[] {
+  if (file !== undefined) return [{ file, source }];
+  const text = source.replaceAll(/\\\n */g, "").trim();
+  if (language === "sh") return text.split(/\n+/).map((line) => parseCommand(line));
+  if (language === "console" && text.startsWith("$ ")) {
+    return text.split(/^\$ /m).slice(1).map((part) => {
+      const [line, ...output] = part.split("\n");
+      return parseCommand(line, output.join("\n"));
+    });
+  }
+  throw new Error(`Cannot test this block: it is not a command or a titled file:\n${source}`);
+}
+
+/** Returns the steps of `blocks`. Throws if running them would leave a block untested. */
+export function parseSteps(blocks: readonly CodeBlock[]): Step[] {
+  const steps = blocks.flatMap(parseBlock);
+  steps.forEach((step, index) => {
+    if (!("file" in step)) return;
+    const isUsed = steps.slice(index).some((later) =>
+      "command" in later && later.command.includes(step.file)
+    );
+    if (!isUsed) throw new Error(`Cannot test ${step.file}: no later command uses it`);
+  });
+  return steps;
+}
+
+/** Returns a pattern for the output that a page shows. The amount of white space is ignored. */
+export function outputPattern(shown: string): RegExp {
+  const parts = shown.trim().split(/(\s*…\s*|\s+|\d+(?:,\d{3})*)/).map((part, index) => {
+    if (index % 2 === 0) return part.replaceAll(/[\\^$.*+?()[\]{}|]/g, "\\$&");
+    if (part.includes("…")) return "[^]*";
+    return /\d/.test(part) ? "\\d+(?:,\\d{3})*" : "\\s+";
+  });
+  return new RegExp(`^\\s*${parts.join("")}\\s*$`);
+}

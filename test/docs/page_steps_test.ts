@@ -1,0 +1,35 @@
+// Checks that no code block of the README or a tutorial can go untested.
+
+import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
+import { codeBlocks } from "../support/pages.ts";
+import { outputPattern, parseSteps } from "./page_steps.ts";
+import { TESTED_PAGES } from "./tested_pages.ts";
+
+const block = (language: string, source: string, file?: string) => ({ language, source, file });
+
+Deno.test("every block of the README and the tutorials is a step that can run", () => {
+  assert(TESTED_PAGES.length > 1);
+  for (const page of TESTED_PAGES) assert(parseSteps(codeBlocks(page)).length > 0, page);
+});
+
+Deno.test("a block that would not run is rejected", () => {
+  assertThrows(() => parseSteps([block("ts", "f();\n")]), Error, "Cannot test this block");
+  assertThrows(() => parseSteps([block("console", "output\n")]), Error, "Cannot test this block");
+  const unused = [block("sh", "deno run a.ts\n"), block("ts", "f();\n", "a.ts")];
+  assertThrows(() => parseSteps(unused), Error, "no later command uses it");
+});
+
+Deno.test("a console block yields commands with their output and exit code", () => {
+  assertEquals(parseSteps([block("console", "$ a \\\n  b # exit code 1\nx\n$ c\n")]), [
+    { command: "a b", exitCode: 1, output: "x\n" },
+    { command: "c", exitCode: 0, output: "" },
+  ]);
+});
+
+Deno.test("expected output varies only in numbers, white space and ellipses", () => {
+  const pattern = outputPattern("held: 2,412 ok (…)\n");
+  assertMatch("held:  7 ok (two\nlines)\n", pattern);
+  assert(!pattern.test("unknown: 7 ok ()"));
+  assert(!pattern.test("held: 7 ok () and more"));
+  assert(!outputPattern("").test("text"));
+});

@@ -1,19 +1,9 @@
 // Open-loop load generator. Requests are scheduled at a fixed rate regardless of responses, and
-// latency is measured from the scheduled time, which avoids coordinated omission. It speaks
-// HTTP/1.1 on raw connections, because a general client would use as much CPU as the nodes under
-// test.
+// latency is measured from the scheduled time, which avoids coordinated omission.
 
 import { sleep } from "../../support/wait.ts";
+import { HttpConnection, type HttpRequest } from "./http_connection.ts";
 import { quantile } from "./measure.ts";
-
-/** A request to send. */
-export interface Shot {
-  /** Server address as host:port. */
-  readonly host: string;
-  readonly method: "PUT" | "GET";
-  readonly path: string;
-  readonly body?: Uint8Array;
-}
 
 /** Result of one request. */
 export interface ShotResult {
@@ -30,13 +20,11 @@ export interface ShotResult {
 export interface OpenLoopOptions {
   readonly perSecond: number;
   /** Returns the `n`th request. */
-  readonly shot: (n: number) => Shot;
+  readonly shot: (n: number) => HttpRequest;
   /** Time for which a failed request is retried. */
   readonly retryMs: number;
 }
 
-const encoder = new TextEncoder();
-const decoder = new TextDecoder();
 const TICK_MS = 2;
 const RETRY_PAUSE_MS = 25;
 /**
@@ -45,65 +33,10 @@ const RETRY_PAUSE_MS = 25;
  */
 const CONNECTIONS_MAX = 4000;
 
-/** An HTTP/1.1 connection with one request in flight at a time. */
-class Line {
-  readonly #connection: Deno.TcpConn;
-  readonly #buffer = new Uint8Array(16 * 1024);
-
-  private constructor(connection: Deno.TcpConn) {
-    this.#connection = connection;
-  }
-
-  static async open(host: string): Promise<Line> {
-    const [hostname, port] = host.split(":");
-    const connection = await Deno.connect({ hostname, port: Number(port) });
-    connection.setNoDelay(true);
-    return new Line(connection);
-  }
-
-  close(): void {
-    try {
-      this.#connection.close();
-    } catch {
-      // The connection is already closed.
-    }
-  }
-
-  /** Sends a request and returns the response status. Throws if the connection fails. */
-  async send({ host, method, path, body }: Shot): Promise<number> {
-    const length = method === "PUT" ? `content-length: ${body?.length ?? 0}\r\n` : "";
-    const type = method === "PUT" ? "content-type: text/plain\r\n" : "";
-    const head = encoder.encode(
-      `${method} ${path} HTTP/1.1\r\nhost: ${host}\r\n${type}${length}\r\n`,
-    );
-    const bytes = new Uint8Array(head.length + (body?.length ?? 0));
-    bytes.set(head);
-    if (body !== undefined) bytes.set(body, head.length);
-    for (let sent = 0; sent < bytes.length;) {
-      sent += await this.#connection.write(bytes.subarray(sent));
-    }
-    return await this.#answer();
-  }
-
-  async #answer(): Promise<number> {
-    let text = "";
-    for (;;) {
-      const count = await this.#connection.read(this.#buffer);
-      if (count === null) throw new Error("the connection was closed");
-      text += decoder.decode(this.#buffer.subarray(0, count));
-      const end = text.indexOf("\r\n\r\n");
-      if (end < 0) continue;
-      const length = Number(/\r\ncontent-length: (\d+)/i.exec(text)?.[1] ?? 0);
-      // Response bodies are ASCII, so the character count equals the byte count.
-      if (text.length >= end + 4 + length) return Number(text.slice(9, 12));
-    }
-  }
-}
-
 /** An open-loop load that runs until it is stopped. */
 export class OpenLoop {
   readonly #options: OpenLoopOptions;
-  readonly #idle = new Map<string, Line[]>();
+  readonly #idle = new Map<string, HttpConnection[]>();
   readonly #startedMs = performance.now();
   readonly #done: Promise<void>;
   readonly #open = new Set<Promise<void>>();
@@ -151,12 +84,12 @@ export class OpenLoop {
     this.results.push({ dueMs, latencyMs: this.nowMs() - dueMs, retried, status });
   }
 
-  async #attempt(shot: Shot): Promise<number> {
+  async #attempt(shot: HttpRequest): Promise<number> {
     const idle = this.#idle.get(shot.host) ?? [];
     this.#idle.set(shot.host, idle);
-    let line: Line | undefined;
+    let line: HttpConnection | undefined;
     try {
-      line = idle.pop() ?? await Line.open(shot.host);
+      line = idle.pop() ?? await HttpConnection.open(shot.host);
       const status = await line.send(shot);
       idle.push(line);
       return status;

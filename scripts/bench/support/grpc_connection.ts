@@ -1,0 +1,160 @@
+// Minimal client for unary gRPC calls, multiplexed over one cleartext HTTP/2 connection (RFC 9113).
+// Like `http_connection.ts`, it exists so that the load generator uses little CPU time. It does not
+// decode headers: a call succeeded if a message arrived, because gRPC errors carry only trailers.
+
+import { Buffer } from "node:buffer";
+
+const Frame = { Data: 0, Headers: 1, Reset: 3, Settings: 4, Ping: 6, WindowUpdate: 8 } as const;
+const END_STREAM = 1;
+const ACK = 1;
+const END_HEADERS = 4;
+const FRAME_HEADER_SIZE_BYTES = 9;
+const INITIAL_WINDOW_BYTES = 65_535;
+const PREFACE = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+
+interface Call {
+  hasMessage: boolean;
+  readonly resolve: (succeeded: boolean) => void;
+}
+
+function encodeFrame(type: number, flags: number, stream: number, payload: Uint8Array): Buffer {
+  const frame = Buffer.allocUnsafe(FRAME_HEADER_SIZE_BYTES + payload.length);
+  frame.writeUIntBE(payload.length, 0, 3);
+  frame[3] = type;
+  frame[4] = flags;
+  frame.writeUInt32BE(stream, 5);
+  frame.set(payload, FRAME_HEADER_SIZE_BYTES);
+  return frame;
+}
+
+/** Encodes the request headers as HPACK literals. Each string must be shorter than 127 bytes. */
+function encodeHeaders(host: string, path: string): Buffer {
+  const headers = {
+    ":method": "POST",
+    ":scheme": "http",
+    ":path": path,
+    ":authority": host,
+    "content-type": "application/grpc",
+  };
+  const literal = (text: string) => String.fromCharCode(text.length) + text;
+  const fields = Object.entries(headers).map(([name, value]) =>
+    `\0${literal(name)}${literal(value)}`
+  );
+  return Buffer.from(fields.join(""), "latin1");
+}
+
+export class GrpcConnection {
+  readonly #connection: Deno.TcpConn;
+  readonly #host: string;
+  readonly #calls = new Map<number, Call>();
+  readonly #headers = new Map<string, Buffer>();
+  /** Frames to write next. */
+  #output: Buffer[] = [];
+  /** DATA frames that wait for the connection's flow-control window. */
+  readonly #blocked: Buffer[] = [];
+  #windowBytes = INITIAL_WINDOW_BYTES;
+  #nextStream = 1;
+  #isWriting = false;
+  #isClosed = false;
+
+  private constructor(connection: Deno.TcpConn, host: string) {
+    this.#connection = connection;
+    this.#host = host;
+    this.#send(Buffer.from(PREFACE));
+    this.#send(encodeFrame(Frame.Settings, 0, 0, new Uint8Array()));
+    // One increment of almost 2 GiB outlasts any benchmark round.
+    this.#send(encodeFrame(Frame.WindowUpdate, 0, 0, Uint8Array.of(0x7f, 0, 0, 0)));
+    this.#read().catch(() => {}).finally(() => this.close());
+  }
+
+  /** Connects to `host`, given as host:port. */
+  static async open(host: string): Promise<GrpcConnection> {
+    const [hostname, port] = host.split(":");
+    const connection = await Deno.connect({ hostname, port: Number(port) });
+    connection.setNoDelay(true);
+    return new GrpcConnection(connection, host);
+  }
+
+  /** Sends a framed message of at most 16 KiB, and resolves to whether the call succeeded. */
+  call(path: string, message: Uint8Array): Promise<boolean> {
+    if (this.#isClosed) return Promise.resolve(false);
+    const stream = this.#nextStream;
+    this.#nextStream += 2;
+    if (!this.#headers.has(path)) this.#headers.set(path, encodeHeaders(this.#host, path));
+    this.#send(encodeFrame(Frame.Headers, END_HEADERS, stream, this.#headers.get(path)!));
+    this.#blocked.push(encodeFrame(Frame.Data, END_STREAM, stream, message));
+    this.#sendBlocked();
+    return new Promise((resolve) => this.#calls.set(stream, { hasMessage: false, resolve }));
+  }
+
+  /** Closes the connection, and fails the calls in flight. */
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#connection.close();
+    for (const { resolve } of this.#calls.values()) resolve(false);
+  }
+
+  #sendBlocked(): void {
+    while (this.#blocked.length > 0) {
+      const sizeBytes = this.#blocked[0].length - FRAME_HEADER_SIZE_BYTES;
+      if (sizeBytes > this.#windowBytes) return;
+      this.#windowBytes -= sizeBytes;
+      this.#send(this.#blocked.shift()!);
+    }
+  }
+
+  #send(bytes: Buffer): void {
+    this.#output.push(bytes);
+    if (this.#isWriting) return;
+    this.#isWriting = true;
+    queueMicrotask(() => this.#write().catch(() => this.close()));
+  }
+
+  async #write(): Promise<void> {
+    while (this.#output.length > 0) {
+      const bytes = Buffer.concat(this.#output);
+      this.#output = [];
+      for (let at = 0; at < bytes.length;) at += await this.#connection.write(bytes.subarray(at));
+    }
+    this.#isWriting = false;
+  }
+
+  async #read(): Promise<void> {
+    const buffer = Buffer.alloc(256 * 1024);
+    for (let end = 0;;) {
+      const count = await this.#connection.read(buffer.subarray(end));
+      if (count === null) return;
+      end += count;
+      let at = 0;
+      while (end - at >= FRAME_HEADER_SIZE_BYTES) {
+        const next = at + FRAME_HEADER_SIZE_BYTES + buffer.readUIntBE(at, 3);
+        if (next > end) break;
+        const payload = buffer.subarray(at + FRAME_HEADER_SIZE_BYTES, next);
+        this.#handleFrame(buffer[at + 3], buffer[at + 4], buffer.readUInt32BE(at + 5), payload);
+        at = next;
+      }
+      buffer.copyWithin(0, at, end);
+      end -= at;
+    }
+  }
+
+  #handleFrame(type: number, flags: number, stream: number, payload: Buffer): void {
+    if (stream === 0) {
+      if (type === Frame.WindowUpdate) {
+        this.#windowBytes += payload.readUInt32BE(0);
+        this.#sendBlocked();
+      } else if ((type === Frame.Settings || type === Frame.Ping) && (flags & ACK) === 0) {
+        this.#send(encodeFrame(type, ACK, 0, type === Frame.Ping ? payload : new Uint8Array()));
+      }
+      return;
+    }
+    const call = this.#calls.get(stream);
+    if (call === undefined) return;
+    if (type === Frame.Data) call.hasMessage = true;
+    else if (type === Frame.Reset || (type === Frame.Headers && (flags & END_STREAM) !== 0)) {
+      this.#calls.delete(stream);
+      call.resolve(call.hasMessage && type === Frame.Headers);
+    }
+  }
+}

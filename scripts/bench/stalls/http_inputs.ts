@@ -49,7 +49,7 @@ function operations(target: string, member: string): HttpInput[] {
       1000,
       body((i) => `{"op":"put","key":"n${i}","value":"${"v".repeat(8000)}"}`),
     ),
-    post(target, "gets", 1000, body(() => '{"op":"get","key":"@zeros"}'), { fixtures: ["zeros"] }),
+    post(target, "gets", 100, body(() => '{"op":"get","key":"@zeros"}'), { fixtures: ["zeros"] }),
     post(target, "gets of a structure", 20, body(() => '{"op":"get","key":"@ids"}'), {
       fixtures: ["ids"],
     }),

@@ -1,5 +1,5 @@
 // The `ttl` workload. The model checks that an expired key never reappears. This file adds the
-// timing guarantees of `src/GUARANTEES.md`:
+// timing guarantees of `docs/reference/guarantees.md`:
 //
 // - A key never expires early, even if one node's wall clock is wrong.
 // - With a stable leader, a key expires at most 200 ms late. Under faults, it must be gone once the

@@ -111,6 +111,7 @@ export const SUITES: readonly Suite[] = [
   { path: "test/faulty", ...UNIT },
   { path: "test/scripts/test", ...UNIT },
   { path: "test/scripts/bench_numbers_test.ts", ...UNIT },
+  { path: "test/scripts/build_docs_test.ts", ...UNIT },
   { path: "test/scripts/cluster_parts_test.ts", ...UNIT },
   { path: "test/chaos", ...UNIT },
   { path: "test/redis", ...DEAR },

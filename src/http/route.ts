@@ -60,7 +60,7 @@ interface Row {
   readonly method: "GET" | "HEAD" | "PUT" | "POST" | "DELETE";
   /** Literal but for `{partition}`, `{database}` and `{key}`. `/key/{key}…` is served as `/key…?key64=`, too. */
   readonly path: string;
-  /** What it does, in one line: for the index, API.md and /openapi.json. */
+  /** What it does, in one line: for the index, the manual and /openapi.json. */
   readonly text: string;
   /** Parameters, or members of the body, for the index. */
   readonly takes?: string;

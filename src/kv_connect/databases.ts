@@ -307,7 +307,7 @@ export class Databases {
   ): Promise<Uint8Array<ArrayBuffer> | undefined> {
     demand(
       write.enqueueCount === 0,
-      "Queues are not supported: use the Pontoon SDK's queue (src/kv_connect/README.md)",
+      "Queues are not supported: use the Pontoon SDK's queue (docs/reference/deno-kv.md)",
     );
     demand(write.checks.length <= LIMITS.checks, `Too many checks (max ${LIMITS.checks})`);
     demand(

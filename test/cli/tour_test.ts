@@ -1,4 +1,4 @@
-// Runs the example program of the SDK tutorial and the example commands in the CLI's README.
+// Runs the example program of the SDK tutorial and the example commands in the CLI reference.
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { TestCluster } from "../support/cluster.ts";
@@ -6,7 +6,7 @@ import { pageFile } from "../support/pages.ts";
 import { run } from "./terminal.ts";
 
 const ROOT = new URL("../../", import.meta.url);
-const CLI_PAGE = Deno.readTextFileSync(new URL("src/cli/README.md", ROOT));
+const CLI_PAGE = Deno.readTextFileSync(new URL("docs/reference/cli.md", ROOT));
 /** The cluster URL that the examples use. */
 const TOUR_URL = "http://127.0.0.1:7001";
 const ONE_NODE = { nodes: 1, flags: ["--partitions", "4"] };
@@ -36,7 +36,7 @@ Deno.test("the SDK tutorial's program runs", async () => {
   }
 });
 
-Deno.test("the CLI README's example commands run", async () => {
+Deno.test("the CLI reference's example commands run", async () => {
   await using cluster = TestCluster.start(ONE_NODE);
   await cluster.ready();
   const lines = [...CLI_PAGE.matchAll(/^\$ deno task kv (.*)$/gm)].map(([, line]) => line);

@@ -60,15 +60,15 @@ Deno.test("a wrong method is a problem that names the right ones", async () => {
   }
 });
 
-Deno.test("API.md begins with the table of routes", () => {
-  const text = Deno.readTextFileSync(new URL("../../src/http/API.md", import.meta.url));
+Deno.test("the HTTP API reference lists every route", () => {
+  const text = Deno.readTextFileSync(new URL("../../docs/reference/http-api.md", import.meta.url));
   const written = text.split("\n").filter((line) => /^\| `[A-Z]+ \//.test(line))
     .map((line) => line.replace(/ +\|/g, " |"));
-  const needed = { open: "none", both: "read, write", document: "by what it asks for" };
+  const needed = { open: "none", both: "read, write", document: "per operation" };
   const expected = ROUTES.map(({ method, path, role, text }) =>
     `| \`${method} ${path}\` | ${needed[role as "open"] ?? role} | ${text} |`
   );
-  assertEquals(written, expected);
+  assertEquals(written, expected, "run `deno task build:docs`");
 });
 
 Deno.test("no answer lets another origin in", async () => {

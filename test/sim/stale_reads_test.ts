@@ -1,5 +1,5 @@
 // Stale reads on a simulated cluster: never older than they may be, though a node is cut off or a deposed
-// leader goes on; and never older than what a session has seen (src/http/API.md, Stale reads).
+// leader goes on; and never older than what a session has seen (docs/reference/http-api.md, Stale reads).
 
 import { assert, assertEquals } from "@std/assert";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";

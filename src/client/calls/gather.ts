@@ -1,5 +1,5 @@
-// Client-side request batching for `POST /calls` (see `src/http/API.md`), similar to Nagle's
-// algorithm.
+// Client-side request batching for `POST /calls` (see `docs/reference/http-api.md`), similar to
+// Nagle's algorithm.
 //
 // Calls to one node share a batch if they start in the same event loop turn, or while the previous
 // batch awaits its first response. A single call on an idle queue is sent without delay. Each call

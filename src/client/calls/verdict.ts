@@ -1,6 +1,6 @@
 // Retry policy: classifies a response as definitive, a redirect, retryable or a permanent error
 // (invariants: 503-means-not-applied, outcome-per-call). The error codes are listed in
-// `src/http/API.md`.
+// `docs/reference/errors.md`.
 
 import { PontoonError } from "../error.ts";
 

@@ -1,0 +1,40 @@
+// Renders the `kv` reference from the command tree.
+
+import type { Command, Option } from "commander";
+import { EXIT_HELP } from "../../src/cli/exit.ts";
+import type { Io } from "../../src/cli/io.ts";
+import { createProgram } from "../../src/cli/program.ts";
+import { code, codeBlock } from "./markdown.ts";
+
+function renderOption({ flags, description, argChoices, defaultValue }: Option): string {
+  const choices = argChoices === undefined ? "" : ` (${argChoices.map(code).join(", ")})`;
+  const fallback = defaultValue === undefined ? "" : ` [${defaultValue}]`;
+  return `- ${code(flags)}: ${description}${choices}${fallback}`;
+}
+
+/** Returns list items for a command and its options, or for its subcommands if it has any. */
+function renderCommand(command: Command, parent: string): string[] {
+  const path = `${parent} ${command.name()}`;
+  if (command.commands.length > 0) {
+    return command.commands.flatMap((child) => renderCommand(child, path));
+  }
+  const usage = `${path} ${command.usage().replace("[options]", "").trim()}`.trim();
+  return [
+    `- **${code(usage)}**: ${command.description()}`,
+    ...command.options.map((option) => `  ${renderOption(option)}`),
+  ];
+}
+
+export function renderCli(): string {
+  // The program performs I/O only when it runs a command.
+  const program = createProgram({} as Io);
+  return [
+    "## Global options",
+    "Defaults are in brackets.",
+    program.options.map(renderOption).join("\n"),
+    "## Exit codes",
+    codeBlock(EXIT_HELP.slice(EXIT_HELP.indexOf("\n")).replaceAll(/^ +/gm, "")),
+    "## Commands",
+    program.commands.flatMap((command) => renderCommand(command, "kv")).join("\n"),
+  ].join("\n\n");
+}

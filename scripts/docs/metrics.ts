@@ -1,0 +1,32 @@
+// Renders the metrics reference by scraping a placeholder node that has a value for every metric.
+
+import { metricsDocument } from "../../src/http/metrics_document.ts";
+import { Meters, OPERATIONS } from "../../src/node/meters.ts";
+import type { NodeService } from "../../src/node/service.ts";
+import { code, table } from "./markdown.ts";
+
+/** Returns an object whose unlisted fields are all 1, so that no optional metric is omitted. */
+function withOnes(fields: Record<PropertyKey, unknown> = {}): object {
+  return new Proxy(fields, { get: (target, name) => target[name] ?? 1 });
+}
+
+function createPlaceholderNode(): NodeService {
+  const partitions = [withOnes({ replicas: [withOnes()] })];
+  return {
+    clusterId: "placeholder",
+    meters: { ...new Meters(), answers: new Map([[OPERATIONS[0], new Map([[200, 1]])]]) },
+    cluster: () => withOnes({ partitions, members: [], moves: [], routing: [] }),
+    figures: () => withOnes({ partitions, memory: withOnes(), links: [withOnes()] }),
+  } as unknown as NodeService;
+}
+
+export async function renderMetrics(): Promise<string> {
+  const { text } = await metricsDocument(createPlaceholderNode(), true);
+  const families = text.matchAll(/^# HELP (\S+) (.*)\n# TYPE \S+ (\w+)\n(.*)/gm);
+  const rows = [...families].map(([, name, help, type, sample]) => {
+    const labels = [...sample.matchAll(/(\w+)="/g)].map(([, label]) => label)
+      .filter((label) => label !== "cluster" && label !== "le");
+    return [code(labels.length > 0 ? `${name}{${labels.join(",")}}` : name), type, help];
+  });
+  return table(["Metric", "Type", "Description"], rows);
+}

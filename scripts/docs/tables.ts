@@ -1,0 +1,68 @@
+// Renders the reference sections that copy a table or help text directly: flags, routes, feature
+// levels and Redis commands.
+
+import { Level } from "../../src/base/levels.ts";
+import { ROUTES } from "../../src/http/routes.ts";
+import { HELP as NODE_HELP } from "../../src/main.ts";
+import { COMMAND_TABLE } from "../../src/redis/commands/table.ts";
+import { HELP as CLUSTER_HELP } from "../cluster/options.ts";
+import { code, codeBlock, table } from "./markdown.ts";
+
+/** Drops the title line of a help text, which may contain the version. */
+function renderHelp(help: string): string {
+  return codeBlock(help.slice(help.indexOf("\n")));
+}
+
+export function renderNodeFlags(): string {
+  return renderHelp(NODE_HELP);
+}
+
+export function renderClusterFlags(): string {
+  return renderHelp(CLUSTER_HELP);
+}
+
+const ROLE_LABELS: Readonly<Record<string, string>> = {
+  open: "none",
+  both: "read, write",
+  document: "per operation",
+};
+
+export function renderRoutes(): string {
+  return table(
+    ["Route", "Role", "Purpose"],
+    ROUTES.map(({ method, path, role, text }) => [
+      code(`${method} ${path}`),
+      ROLE_LABELS[role] ?? role,
+      text,
+    ]),
+  );
+}
+
+/** Describes each level with its doc comment. Throws if a level has none. */
+export function renderLevels(): string {
+  const source = Deno.readTextFileSync(new URL("../../src/base/levels.ts", import.meta.url));
+  const comments = new Map(
+    [...source.matchAll(/\/\*\*((?:(?!\*\/)[^])*)\*\/\s*(\w+): \d+,/g)]
+      .map(([, comment, name]) => [name, comment.replaceAll(/\s*\n\s*\*?\s*/g, " ").trim()]),
+  );
+  const rows = Object.entries(Level).map(([name, level]) => {
+    const comment = comments.get(name);
+    if (comment === undefined) throw new Error(`Cannot describe Level.${name}: add a doc comment`);
+    return [String(level), comment];
+  });
+  return table(["Level", "Enables"], rows);
+}
+
+export function renderRedisCommands(): string {
+  const groups = Map.groupBy(COMMAND_TABLE.all(), ({ group }) => group);
+  return [...groups.keys()].sort().map((group) => {
+    // The table names a subcommand `container|subcommand`.
+    const names = groups.get(group)!.map(({ name }) => name.toUpperCase()).sort();
+    const commands = Map.groupBy(names.map((name) => name.split("|")), ([command]) => command);
+    const list = [...commands].map(([command, entries]) => {
+      const subcommands = entries.flatMap((entry) => entry.slice(1)).map(code);
+      return code(command) + (subcommands.length > 0 ? ` (${subcommands.join(", ")})` : "");
+    });
+    return `## ${group[0].toUpperCase()}${group.slice(1).replace("-", " ")}\n\n${list.join(", ")}`;
+  }).join("\n\n");
+}

@@ -114,8 +114,8 @@ class PeerRequest {
 }
 
 /**
- * What nodes ask of each other: of each kind the body, and which node answers it how. The rules for asking stand in
- * docs/internals/formats/peer-protocol.md.
+ * The handler of each request kind. Each comment gives the request's body and the node that serves
+ * it. `docs/internals/formats/peer-protocol.md` describes how requests are sent.
  */
 const PEER_REQUESTS: Readonly<
   Record<RequestKind, (request: PeerRequest) => Uint8Array | Promise<Uint8Array>>

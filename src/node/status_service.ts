@@ -9,34 +9,42 @@ import type { Readiness } from "./report/readiness.ts";
 import type { SlowRequests } from "./report/slow_requests.ts";
 import type { Stoppable } from "./report/stoppable.ts";
 
-/** What a node can show of the whole cluster (node/report/overview.ts). */
+/** Cluster-wide status for the dashboard (`report/overview.ts`). */
 export interface OverviewSource {
-  /** By node, this one included; reports of others only while a dashboard is open. */
+  /**
+   * Returns the latest report of each node. Other nodes are included only while a dashboard is
+   * open.
+   */
   reports(): ReadonlyMap<NodeId, KnownReport>;
-  /** Oldest first. */
+  /** Returns the recent cluster events, oldest first. */
   happenings(): readonly Happening[];
   follow(onChange: () => void): () => void;
 }
 
 /** Status of the node and its cluster. No method throws. */
 export interface StatusService {
-  /** What this node has counted of its own work; the HTTP layer counts its part in it. */
+  /** The node's metrics. The HTTP layer records its own in them too. */
   readonly meters: Meters;
   readonly overview: OverviewSource;
-  /** The log of slow requests, for those that came by HTTP. */
+  /** The slow request log, for use by the HTTP layer. */
   readonly slowRequests: Pick<SlowRequests, "isSlow" | "tell">;
   figures(): NodeFigures;
   cluster(): ClusterView;
   /**
-   * State hashes of the replicas on this node, or of one of them once it has applied `applied`: equal
-   * ones at equal index mean equal replicas.
+   * Returns the state hashes of all local replicas, or of one replica once it has reached index
+   * `applied`. Replicas at the same index must have the same hash.
    */
   stateHashes(
     wanted: { readonly partition: PartitionId; readonly applied: LogIndex } | undefined,
     options: RequestOptions,
   ): Promise<HashesAnswer | Failure>;
-  /** Ready to take traffic: every replica caught up to a known leader, not stopping. */
+  /**
+   * Returns whether the node is ready for traffic: it has caught up with its leaders and is not
+   * stopping.
+   */
   ready(): Readiness;
-  /** Whether every partition would go on without this node; asks all members. */
+  /**
+   * Returns whether every partition would stay available without this node. Queries all members.
+   */
   stoppable(): Promise<Stoppable>;
 }

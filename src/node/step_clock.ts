@@ -1,5 +1,6 @@
-// Time for requests, of which many begin or end in one step of the event loop: a look at the machine's clock costs as much
-// as several small functions. Late by no more than the step has lasted, so not for what bounds a step's own work.
+// Coarse monotonic clock that reads the real clock once per synchronous step. Many requests start
+// or finish in one step, and a clock read costs as much as several small function calls. The time
+// lags by up to the step's duration, so it must not be used to bound work within a step.
 
 import type { Clock } from "../platform/ports.ts";
 
@@ -8,7 +9,10 @@ export type StepClock = Pick<Clock, "monotonicMs">;
 const STEP: Promise<void> = Promise.resolve();
 const KNOWN = new WeakMap<StepClock, StepClock>();
 
-/** The same for all who ask with one clock: the first one of a step looks at it for the others. */
+/**
+ * Returns the coarse clock for `clock`. All callers share one, so only the first in a step reads
+ * the real clock.
+ */
 export function stepClockOf(clock: StepClock): StepClock {
   const known = KNOWN.get(clock);
   if (known !== undefined) return known;

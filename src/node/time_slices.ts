@@ -1,27 +1,29 @@
-// Splits long work on one request into steps, with turns of the event loop in between: a node that does not answer its
-// peers for an election timeout loses its leaderships.
+// Cooperative time slicing for long-running requests. Yielding to the event loop lets the node keep
+// sending heartbeats; otherwise it would lose its leaderships after an election timeout.
 
 import type { Clock } from "../platform/ports.ts";
 
-/** Longest step. */
+/** Maximum duration of a slice. */
 const STEP_MS = 4;
 
 export class TimeSlices {
   readonly #clock: Clock;
-  /** Undefined until it is first asked for: most work is short, and never looks. */
+  /**
+   * Start of the current slice. It is set on first use, because most work is too short to check.
+   */
   #sinceMs: number | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Whether the step has lasted long enough: then await `rest`. */
+  /** Whether the slice is used up, in which case the caller should await `rest`. */
   get isOver(): boolean {
     const nowMs = this.#clock.monotonicMs();
     return nowMs - (this.#sinceMs ??= nowMs) >= STEP_MS;
   }
 
-  /** Resolves after a turn of the event loop. */
+  /** Yields for one turn of the event loop and starts a new slice. */
   async rest(): Promise<void> {
     await new Promise<void>((resolve) => this.#clock.defer(resolve));
     this.#sinceMs = this.#clock.monotonicMs();

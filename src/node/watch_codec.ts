@@ -1,12 +1,13 @@
-// Reads of a partition's watch history between nodes. Owns the layout of both directions.
+// Wire format for reading a partition's watch history from another node.
 //
-//   request: kind u8 = 9 | partition u32 | position: revision f64, sub-index u32 | wait u32, ms
-//            | filter u8 (0 prefix, 1 key) | its text: u16 length, bytes
-//            | from feature level `LongDocuments` on, optionally: documents u8 (0 all, 1 latest)
-//   answer:  the JSON header of forward.ts with `eventCount`, then for each event revision f64
-//            | sub-index u32 | kind u8 (0 put, 1 delete, 2 expire) | key: u16 length, bytes | for put: create
-//            revision f64 | expiry f64 (0: none) | content type: u8 length, bytes | value
-//            (store/value.ts)
+//   request:  kind u8 = 9 | partition u32 | revision f64 | sub-index u32 | wait in ms u32
+//             | filter u8 (0 prefix, 1 key) | prefix or key: u16 length, bytes
+//             | optional, from Level.LongDocuments: documents u8 (0 all, 1 latest)
+//   response: the JSON header of forward.ts with `eventCount`, then per event:
+//             revision f64 | sub-index u32 | kind u8 (0 put, 1 delete, 2 expire)
+//             | key: u16 length, bytes
+//             | for a put: create revision f64 | expiry f64 (0 for none)
+//             | content type: u8 length, bytes | value (store/value.ts)
 
 import { BytesReader, BytesWriter, CodecError } from "../base/codec.ts";
 import type { PartitionId } from "../base/ids.ts";
@@ -19,7 +20,7 @@ const KINDS = ["put", "delete", "expire"] as const;
 const DOCUMENTS = ["all", "latest"] as const;
 
 interface EventsRequest extends EventQuery {
-  /** How long to wait for the first event, 0: not at all. */
+  /** Maximum wait for the first event. With 0, the request returns immediately. */
   readonly waitMs: number;
 }
 
@@ -35,7 +36,7 @@ export function encodeEventsRequest(
   return writer.take();
 }
 
-/** What follows kind and partition. Throws CodecError. */
+/** Decodes the body that follows the kind and the partition. Throws `CodecError`. */
 export function readEventsRequest(reader: BytesReader): EventsRequest {
   const position = { revision: reader.integer(), subIndex: reader.u32() };
   const waitMs = reader.u32();
@@ -68,7 +69,7 @@ function writeEvent(writer: BytesWriter, event: WatchEvent): void {
   writeStoredValue(writer, value);
 }
 
-/** Throws CodecError. */
+/** Decodes the response to an `Events` request. Throws `CodecError`. */
 export function decodeEventsAnswer(bytes: Uint8Array): EventsAnswer | Failure {
   const { header, reader } = openAnswer(bytes);
   if (!header.ok) return header;

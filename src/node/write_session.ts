@@ -1,5 +1,6 @@
-// The session under which a node's door writes to one partition (RULES 16): a write that is sent again takes effect once.
-// Outcomes are remembered no longer than the oldest write that is still open.
+// Idempotency session for a frontend's writes to one partition, so that a resent write takes effect
+// only once (invariant: frontend-sessions). Each write acknowledges all sequence numbers below the
+// oldest one in flight, which lets the partition drop their cached results.
 
 import { hexFromBytes } from "../base/bytes.ts";
 import type { Random } from "../platform/ports.ts";
@@ -7,20 +8,23 @@ import { FINGERPRINT_SIZE_BYTES } from "../store/mod.ts";
 import type { Idempotency } from "../store/types.ts";
 
 const SESSION_ID_SIZE_BYTES = 16;
-/** The same for all: a node never uses a sequence for two commands, so fingerprints need not tell them apart. */
+/**
+ * A constant fingerprint. It suffices because a node never reuses a sequence number for another
+ * command.
+ */
 const FINGERPRINT = new Uint8Array(FINGERPRINT_SIZE_BYTES);
 
 export class WriteSession {
   readonly #sessionId: string;
   #sequence = 0;
-  /** Sequences whose outcome is still waited for, ascending. */
+  /** Sequence numbers of the writes in flight, in ascending order. */
   readonly #open = new Set<number>();
 
   constructor(random: Random) {
     this.#sessionId = hexFromBytes(random.bytes(SESSION_ID_SIZE_BYTES));
   }
 
-  /** Runs `write` under a sequence of its own, which counts as open until it has ended. */
+  /** Runs `write` with a new sequence number, which stays in flight until `write` completes. */
   async run<Answer>(write: (idempotency: Idempotency) => Promise<Answer>): Promise<Answer> {
     const sequence = ++this.#sequence;
     this.#open.add(sequence);

@@ -1,4 +1,4 @@
-// Long answers under way: how much they hold, who waits, and when one that nobody reads is ended.
+// Tests of the response memory budget: per-client shares, queuing, and aborting unread responses.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import {
@@ -35,7 +35,7 @@ function rig() {
   return { scheduler, answers, begin };
 }
 
-/** Chunks without end. */
+/** Yields chunks indefinitely. */
 function* endless(): Generator<string, string> {
   for (;;) yield "chunk";
 }

@@ -1,4 +1,5 @@
-// Of two transactions that want the same key, the older one waits for the younger one; the younger one begins anew.
+// Tests of wait-die on a 2PC participant: in a lock conflict, an older transaction waits and a
+// younger one is rejected.
 
 import { assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
@@ -85,7 +86,7 @@ Deno.test("the younger one is refused at once, also where the older one only wai
   vote("young", 100, "x");
   vote("other", 100, "z");
   settle("first");
-  // The key is free, and promised.
+  // The key is unlocked, but reserved by the waiting transaction.
   vote("again", 110, "x");
   assertEquals(told, ["first: prepared", "young: busy x", "other: prepared", "again: busy x"]);
   await scheduler.runFor(2);

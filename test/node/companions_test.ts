@@ -1,11 +1,12 @@
-// The parts of one transaction share a sync, and nothing else waits for them.
+// Tests of 2PC sync coalescing: the records of one transaction share an fsync, and other records
+// are not delayed.
 
 import { assertEquals } from "@std/assert";
 import { Companions } from "../../src/node/hosting/companions.ts";
 import { encodeEnvelope, txnLimits } from "../../src/store/mod.ts";
 import type { Command } from "../../src/store/types.ts";
 
-/** Partitions 1 to 3 are here. */
+/** Creates a coalescer on a node that hosts partitions 1 to 3. */
 function rig() {
   let syncs = 0;
   let timers: (() => void)[] = [];
@@ -17,7 +18,7 @@ function rig() {
   };
   const wal = { isSyncing: false, flush: () => void (wal.isSyncing || syncs++) };
   const companions = new Companions(clock, wal, (partition) => partition <= 3);
-  /** The syncs that there are after an entry. */
+  /** Appends and flushes an entry, and returns the number of syncs so far. */
   const append = (command: Command) => {
     companions.appended([{ data: encodeEnvelope({ timeMs: 1, command }) }]);
     companions.flush();

@@ -1,4 +1,4 @@
-// Where compressing pays: long values that shrink, and no others.
+// Tests that only large, compressible values are compressed.
 
 import { assert, assertEquals } from "@std/assert";
 import { utf8Bytes } from "../../src/base/bytes.ts";

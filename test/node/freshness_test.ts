@@ -1,4 +1,4 @@
-// How fresh a replica is known to be: by rounds that began here, never before their index is applied.
+// Tests of staleness tracking: a probe counts from its start, and only once its index is applied.
 
 import { assertEquals } from "@std/assert";
 import { Freshness } from "../../src/node/routing/freshness.ts";
@@ -8,7 +8,7 @@ class Rig {
   readonly scheduler = new Scheduler();
   readonly clock = new SimClock(new Incarnation(this.scheduler, "n1"));
   readonly replica = { appliedIndex: 10 };
-  /** What the leader would confirm, and how long that takes. */
+  /** The index that the leader confirms, after `roundMs`. */
   confirmed: number | undefined = 10;
   roundMs = 5;
   rounds = 0;
@@ -22,7 +22,7 @@ class Rig {
     },
   });
 
-  /** Time passes with the node's ticks. */
+  /** Advances time, ticking every 10 ms. */
   async run(durationMs: number): Promise<void> {
     for (let ms = 0; ms < durationMs; ms += 10) {
       this.freshness.tick();
@@ -37,7 +37,7 @@ Deno.test("nothing is known before a round has ended", async () => {
   rig.freshness.demand(300);
   assertEquals(rig.freshness.ageMs(), undefined);
   await rig.run(10);
-  // As old as the round's beginning, not its end.
+  // The age counts from the start of the probe, not its end.
   assertEquals(rig.freshness.ageMs(), 10);
 });
 

@@ -1,5 +1,5 @@
-// What another node answers or offers may be anything, of another version or damaged: it is refused as a
-// CodecError or taken as no answer, and never ends in an unexpected error.
+// Tests that malformed peer responses and snapshot offers, whether corrupt or from another version,
+// cause a `CodecError` and never an unexpected exception.
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { BytesWriter, CodecError } from "../../src/base/codec.ts";
@@ -26,10 +26,10 @@ const DECODERS = {
   decodePlainAnswer,
 };
 
-/** JSON that is no answer of any kind. */
+/** JSON values that are not response objects. */
 const NO_ANSWERS: readonly unknown[] = [null, 7, "ok", true, [], [{ ok: true }]];
 
-/** Answers whose parts are not what they should be. */
+/** Response objects with missing or invalid fields. */
 const CROOKED: readonly unknown[] = [
   {},
   { ok: true },
@@ -58,7 +58,7 @@ for (const [name, decode] of Object.entries(DECODERS)) {
 }
 
 Deno.test("a snapshot offer whose message can't be used is refused when it is made", () => {
-  // It needs nothing of its host to refuse.
+  // The rejection uses none of the dependencies.
   const transfers = new SnapshotTransfers({} as ConstructorParameters<typeof SnapshotTransfers>[0]);
   const metadata = { group: 3, index: 8, term: 2, confState: new Uint8Array() };
   const offer = (context: Uint8Array<ArrayBuffer>) =>
@@ -119,7 +119,7 @@ Deno.test("a transfer's numbers are whole and its configuration is bounded", () 
   assertEquals(refused, bad.length * 7);
 });
 
-/** Messages with `value` in place of each number. */
+/** Returns one message per numeric field, with `value` in that field. */
 function numbersOf(value: number): Parameters<typeof encodeTransferMessage>[0][] {
   const bytes = new Uint8Array();
   const offer = (transfer: number, index: number, term: number, sizeBytes: number) => ({

@@ -1,11 +1,14 @@
-// Which groups are made to take snapshots, so that the log can let go of its oldest segment.
+// Tests of which groups are asked to take a snapshot so that the oldest WAL segment can be deleted.
 
 import { assertEquals } from "@std/assert";
 import { Housekeeping } from "../../src/node/cluster/housekeeping.ts";
 
 const MIB = 1024 * 1024;
 
-/** The groups, by the sizes of their snapshots, that are asked for one while the log has so many bytes. */
+/**
+ * Returns the groups that are asked for a snapshot. `pins` maps each group that pins the oldest
+ * segment to its snapshot size.
+ */
 function asked(logBytes: number, pins: Readonly<Record<number, number>>): number[] {
   const wanted: number[] = [];
   const hosting = {
@@ -30,10 +33,10 @@ function asked(logBytes: number, pins: Readonly<Record<number, number>>): number
 
 Deno.test("groups that hardly write don't keep the log of one that writes all the time", () => {
   assertEquals(asked(100 * MIB, { 0: 10_000, 2: 0 }), [0, 2]);
-  // While the log is short, and while a group needs it that will take a snapshot by itself.
+  // No snapshot is taken while the WAL is small, or while a large group also pins the segment.
   assertEquals(asked(40 * MIB, { 0: 10_000 }), []);
   assertEquals(asked(100 * MIB, { 0: 10_000, 1: 30 * MIB }), []);
-  // Many small snapshots are work, too.
+  // Many small snapshots are expensive too.
   const many = Object.fromEntries(Array.from({ length: 100 }, (_, i) => [i, 0]));
   assertEquals(asked(200 * MIB, many), []);
   assertEquals(asked(256 * MIB, { ...many, 1: 900 * MIB }).length, 100);

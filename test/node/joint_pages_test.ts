@@ -1,5 +1,5 @@
-// Scans over partitions that several nodes lead: one request to each node, and the same records whoever leads what, runs
-// which program, or has just lost a partition.
+// Tests of multi-partition scans: one request per node, and the same records despite leader
+// changes, older nodes and locks.
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
@@ -27,17 +27,17 @@ const ALL: PageQuery = {
   sizeBytesMax: 1e6,
 };
 
-/** Partitions by number, and the nodes that lead them; node 0 is asked. */
+/** A set of partitions and the nodes that lead them. Node 0 runs the scan. */
 class Rig {
   readonly drivers: Driver[];
-  /** By partition. */
+  /** The leader's node, by partition. */
   readonly leaders: number[];
-  /** What the asked node believes, if that is something else. */
+  /** Stale entries in node 0's leader cache. */
   readonly believed = new Map<number, number>();
   readonly versions = new Map<string, number>();
-  /** What crossed links: the partitions of each request. */
+  /** The partitions of each request sent to another node. */
   readonly requests: (readonly number[])[] = [];
-  /** Records that came over links. */
+  /** Number of records received from other nodes. */
   received = 0;
 
   constructor(partitions: number, nodes: number) {
@@ -87,7 +87,7 @@ class Rig {
         read: (_kind, partition, query) => {
           if (this.leaders[partition] !== 0) this.requests.push([partition]);
           const { store, index: appliedIndex, timeMs } = this.drivers[partition];
-          // What has locked a key is settled by the time the router has the page.
+          // The router waits out locks, so it sees the page without them.
           const page = store.page(query, "pass");
           return Promise.resolve({ ok: true, partition, appliedIndex, timeMs, ...page });
         },
@@ -157,7 +157,7 @@ Deno.test("a scan gives every record once and in order, whoever leads, is older,
         assertEquals(record.value, want === "keys" ? "" : values.get(record.key));
         assertEquals(timeMs, 100 + Number(record.key) % rig.drivers.length);
       }
-      // A leader moves, and the asked node may not know yet.
+      // A leader changes, and node 0's cache may be stale.
       const moved = random.int(rig.drivers.length);
       if (random.int(2) === 0) rig.believed.set(moved, rig.leaders[moved]);
       else rig.believed.delete(moved);

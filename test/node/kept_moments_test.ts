@@ -1,4 +1,4 @@
-// States that are kept for readers of one moment: they do not change, there are a few, and none stays for ever.
+// Tests of pinned views: they are immutable, limited in number, and expire.
 
 import { assertEquals } from "@std/assert";
 import { MOMENTS_KEPT_MAX, MOMENTS_PER_TOKEN_MAX } from "../../src/base/limits.ts";

@@ -1,5 +1,5 @@
-// What the guard of a node's memory makes of figures that no test could bring about: a process's resident memory, and
-// partitions of 32 GiB.
+// Tests of memory admission control with fake measurements, since a test cannot control resident
+// memory or fill a 32 GiB partition.
 
 import { assert, assertEquals } from "@std/assert";
 import { MemoryGuard } from "../../src/node/hosting/memory_guard.ts";
@@ -11,16 +11,16 @@ const PUT = encodeEnvelope({
 });
 const DELETE = encodeEnvelope({ timeMs: 0, command: { kind: "delete", key: "k" } });
 
-/** A guard of a machine with 1,000 bytes of memory, unless `maxBytes` says otherwise. */
+/** Creates a guard on a machine with 1,000 bytes of memory, with the limit `maxBytes` if given. */
 function guardOf(maxBytes?: number) {
   const process = {
     resident: 100,
-    /** What a collection of garbage gives back. */
+    /** Bytes that a garbage collection frees. */
     garbage: 0,
     fatal: () => {
       throw new Error("not expected");
     },
-    /** Of objects and buffers; all of it if nothing is said. */
+    /** Bytes in objects and buffers. By default, all resident memory. */
     allocated: Infinity,
     memoryBytes: () => process.resident,
     allocatedBytes: () => Math.min(process.resident, process.allocated),
@@ -44,7 +44,7 @@ function guardOf(maxBytes?: number) {
     hasFullFollower: () => followers.isFull,
     makeRoom: () => void calls.room++,
   });
-  /** Lets the guard look, and says what it refuses. */
+  /** Applies `change`, triggers a measurement, and returns whether puts are rejected. */
   const refuses = (change: { resident?: number; sizeBytes?: number; fill?: number } = {}) => {
     const { resident = process.resident, ...rest } = change;
     process.resident = resident;
@@ -92,7 +92,7 @@ Deno.test("a guard does not count what was freed, though the process keeps it", 
   assertEquals(refuses(), false);
   process.allocated = 960;
   assertEquals(refuses(), true);
-  // A process that keeps too much is near its end all the same.
+  // A process that retains too much is still close to running out of memory.
   process.allocated = 500;
   assertEquals(refuses({ resident: 1180 }), false);
   assertEquals(refuses({ resident: 1250 }), true);

@@ -1,11 +1,11 @@
-// When a node gives unused memory back: at rest only, and not again for what trimming left.
+// Tests that a node returns unused memory only while idle, and does not trim the same memory twice.
 
 import { assertEquals } from "@std/assert";
 import { MemoryRest } from "../../src/node/hosting/memory_rest.ts";
 
 const MB = 1e6;
 
-/** A node of 100 MB with 60 MB of objects and buffers. */
+/** Creates a busy node with 100 MB resident, of which 60 MB are objects and buffers. */
 function nodeAtWork() {
   const clock = { nowMs: 0, monotonicMs: () => clock.nowMs };
   const node = {
@@ -13,7 +13,7 @@ function nodeAtWork() {
     allocated: 60 * MB,
     isAtRest: false,
     trims: 0,
-    /** Steps in which there are records to move. */
+    /** Number of compaction steps that remain. */
     untidy: 0,
     collections: 0,
   };
@@ -36,7 +36,7 @@ function nodeAtWork() {
       stores: () => [[1, { tidy: () => node.untidy > 0 && node.untidy-- > 0 }]],
     },
   });
-  /** Lets time pass; returns how often memory was given back so far. */
+  /** Advances time, and returns the number of trims so far. */
   const pass = (seconds: number): number => {
     for (let i = 0; i < seconds * 20; i++) {
       clock.nowMs += 50;
@@ -55,7 +55,7 @@ Deno.test("a node at rest gives back what a load has left unused, once", () => {
   node.isAtRest = true;
   assertEquals(pass(10), 0);
   assertEquals(pass(10), 1);
-  // Some of it can't be given back.
+  // Part of the memory cannot be returned.
   node.resident = 150 * MB;
   assertEquals(pass(100), 1);
   node.isAtRest = false;

@@ -1,4 +1,4 @@
-// Moments of all partitions: what two looks prove, when it is tried again, and what is told when there is none.
+// Tests of the consistent-cut coordinator: validation, retries and errors.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
@@ -6,7 +6,7 @@ import { failure } from "../../src/node/failure.ts";
 import { type MomentParts, Moments } from "../../src/node/routing/moment.ts";
 import type { MomentLook } from "../../src/node/service.ts";
 
-/** Partitions 1 and 2. `between` runs after each first look at both, before any second one. */
+/** Creates partitions 1 and 2. `between` runs between the two rounds of each attempt. */
 function rig(between: (indexes: Map<number, number>, attempt: number) => void = () => {}) {
   const indexes = new Map([[1, 10], [2, 20]]);
   const looks: MomentLook[] = [];

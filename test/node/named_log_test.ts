@@ -1,4 +1,4 @@
-// How members are called in the log.
+// Tests of member names in log lines.
 
 import { assertEquals } from "@std/assert";
 import { namedLog } from "../../src/node/report/named_log.ts";

@@ -1,7 +1,9 @@
+// Tests that the boot nonce in the node record increases with every start.
+
 import { assert, assertEquals } from "@std/assert";
 import { NodeRecordKeeper } from "../../src/node/cluster/node_record.ts";
 
-/** A log that keeps nothing but node records. */
+/** Creates a fake WAL that stores only node records. */
 function memoryLog() {
   const nodeRecords = new Map<number, Uint8Array<ArrayBuffer>>();
   return {

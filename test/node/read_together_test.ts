@@ -1,4 +1,5 @@
-// Long answers between nodes: pulled piece by piece from one state, bounded where they are held, begun anew if lost.
+// Tests of chunked multi-key reads between nodes: atomicity, bounds on held responses, and
+// restarts.
 
 import { assert, assertEquals } from "@std/assert";
 import { BytesReader } from "../../src/base/codec.ts";
@@ -14,7 +15,7 @@ import type { Clock } from "../../src/platform/ports.ts";
 import type { ManyReadQuery } from "../../src/store/types.ts";
 import { Driver } from "../store/support.ts";
 
-/** Time moves by hand; timers run when they are due. */
+/** A manually advanced clock that fires timers when they are due. */
 class HandClock {
   nowMs = 0;
   #timers = new Set<{ dueMs: number; callback: () => void }>();
@@ -39,7 +40,7 @@ class HandClock {
   }
 }
 
-/** 40 values of 100 kB and a missing key: four pieces. */
+/** Creates 40 values of 100 kB, and a query with a missing key whose response has four pieces. */
 function rig() {
   const driver = new Driver();
   for (let i = 10; i < 50; i++) driver.put(`k${i}`, String(i).repeat(50_000));

@@ -1,4 +1,5 @@
-// What a forwarder may say and do when the leader is elsewhere (RULES 13, 15), case by case.
+// Tests of when the router resends a forwarded request and which outcome it reports (invariants:
+// 503-means-not-applied, forward-at-most-once).
 
 import { assert, assertEquals } from "@std/assert";
 import type { Clock } from "../../src/platform/ports.ts";
@@ -27,7 +28,7 @@ const DONE: WriteAnswer = {
   },
 };
 
-/** A router whose peers answer as scripted; time passes only while it waits for a route. */
+/** Creates a router with scripted peer responses. Time passes only while it waits. */
 function routed(route: () => Route, answers: (CallResult | "late")[]) {
   const state = { nowMs: 0, sent: 0, removed: false };
   const clock = { monotonicMs: () => state.nowMs } as Clock;

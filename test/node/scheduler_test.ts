@@ -1,12 +1,12 @@
-// Turns: what wakes groups is gathered and done at the end of the round or of the gathered work; a group
-// with endless work delays the others by a place in the queue, no more.
+// Tests of the replica scheduler: wakeups are batched into turns, and a busy group cannot starve
+// the others.
 
 import { assert, assertEquals } from "@std/assert";
 import { Scheduler } from "../../src/replica/scheduler.ts";
 import type { Clock } from "../../src/platform/ports.ts";
 import { Incarnation, Scheduler as Events, SimClock } from "../sim/clock.ts";
 
-/** A clock that stands still but for `pass`, and runs what was deferred when told. */
+/** A manually advanced clock that runs deferred callbacks on request. */
 class HandClock implements Clock {
   nowMs = 0;
   readonly #deferred: (() => void)[] = [];
@@ -18,7 +18,7 @@ class HandClock implements Clock {
     return { cancel: () => {} };
   };
 
-  /** Runs one deferred callback; false if there is none. */
+  /** Runs one deferred callback. Returns false if there is none. */
   step(): boolean {
     const callback = this.#deferred.shift();
     callback?.();
@@ -120,7 +120,7 @@ Deno.test("a group removed while it waits gets no turn", () => {
   assertEquals(turns, [1]);
 });
 
-/** A scheduler on simulated time, and what it does in order. */
+/** Creates a scheduler on simulated time that records its actions in order. */
 function traced() {
   const events = new Events();
   const done: string[] = [];

@@ -1,4 +1,4 @@
-// A partition at a standstill: what it waits for, in which order writes go on, and that it always ends.
+// Tests of the write barrier: draining, the order of queued writes, its timeout and its cooldown.
 
 import { assertEquals } from "@std/assert";
 import { Standstill } from "../../src/node/hosting/standstill.ts";

@@ -1,4 +1,4 @@
-// One look at a clock serves all that happens in a step of the event loop.
+// Tests of the coarse clock.
 
 import { assertEquals } from "@std/assert";
 import { stepClockOf } from "../../src/node/step_clock.ts";

@@ -1,11 +1,11 @@
-// Which replicas an operator may count on when a node is stopped.
+// Tests of the safe-to-stop check.
 
 import { assertEquals, assertMatch } from "@std/assert";
 import type { ReplicaReport } from "../../src/node/report/node_report.ts";
 import { initialMap } from "../../src/partition/mod.ts";
 import { stopObstacle } from "../../src/node/report/stoppable.ts";
 
-/** Three members and one data partition with so many copies. */
+/** Returns a map with three members and one data partition of the given replication factor. */
 function mapOf(replication: number) {
   const members = [1, 2, 3].map((n) => ({
     nodeId: String(n).repeat(32),
@@ -21,7 +21,10 @@ function mapOf(replication: number) {
 const MAP = mapOf(3);
 const [, { replicas }] = MAP.partitions;
 
-/** What each member says of both groups, the first one leading; `change` is the third one's data replica. */
+/**
+ * Returns why the second member cannot be stopped. The first leads both groups, and `change` alters
+ * the third's data replica.
+ */
 function obstacle(change: Partial<ReplicaReport>, behind: Record<string, number> = {}) {
   const reports = new Map(MAP.members.map((member, i) => {
     const told = MAP.partitions.map(({ partition, replicas }): ReplicaReport => ({

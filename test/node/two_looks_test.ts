@@ -1,4 +1,4 @@
-// Reads of several partitions as of one moment: what two looks prove, and what has to be looked at again.
+// Tests of optimistic multi-partition reads: validation, re-reads and the shared size limit.
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
@@ -9,7 +9,10 @@ import { Driver } from "../store/support.ts";
 
 const OPTIONS = { forward: "forward", timeoutMs: 1000 } as const;
 
-/** Keys `0…` are of partition 0, and so on. `between` runs after a first look, before any second one. */
+/**
+ * Creates partitions in which a key's first digit is its partition. `between` runs between each
+ * read and its validation.
+ */
 function rig(count: number, between: (drivers: Driver[], look: number) => void = () => {}) {
   const drivers = Array.from({ length: count }, () => new Driver());
   const reads: { partition: number; query: ManyReadQuery }[] = [];

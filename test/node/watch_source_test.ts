@@ -1,5 +1,5 @@
-// Reads of a replica's history that wait: what wakes them, and that a replica that lags behind its watcher
-// shows it nothing for the second time.
+// Tests of waiting reads of a replica's watch history: what wakes them, and that a lagging replica
+// repeats no events.
 
 import { assertEquals } from "@std/assert";
 import type { HostedData } from "../../src/node/hosting/group.ts";
@@ -7,7 +7,7 @@ import { WatchHub } from "../../src/node/hosting/watch_hub.ts";
 import { LocalEvents } from "../../src/node/routing/watch_source.ts";
 import { Store, type WatchFilter, WHOLE_REVISION } from "../../src/store/mod.ts";
 
-/** A replica that applies what it is told to. */
+/** A fake replica that applies puts on request. */
 class Replica {
   readonly store = new Store();
   index = 0;

@@ -1,4 +1,4 @@
-// Changes that are asked for together: which of them travel together, and that each is told its own fate.
+// Tests of batched independent writes: how they are grouped, and that each gets its own result.
 
 import { assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
@@ -15,19 +15,19 @@ function put(key, idempotency) {
   return idempotency === undefined ? { command } : { command, idempotency };
 }
 
-/** An answer that tells the change by its index. */
+/** Returns a successful response that is identified by `index`. */
 function answered(index) {
   const applied = { result: { kind: "put", created: true, revision: index }, appliedIndex: index };
   return { ok: true, partition: 1, applied: { ...applied, replayed: false } };
 }
 
-/** Keys that begin with a digit are of that partition. Keeps what was sent, and how. */
+/** Records the writes that are sent. A key's first digit is its partition. */
 class Rig {
   readonly runs = [];
   readonly singles = [];
   level = Level.ClusterMarks;
   locked = [];
-  /** Answers a run in place of the leader. */
+  /** The leader's response to a batch, if overridden. */
   outcome = undefined;
 
   write(...keys) {
@@ -131,7 +131,7 @@ Deno.test("changes of locked keys wait by themselves, those of one key in their 
   assertEquals(rig.runs.length, 1, "others wait with them");
 });
 
-/** A proposal of three changes, and what is told of them. */
+/** Creates a proposal of three writes, and records its responses. */
 function proposed() {
   const told = [];
   const proposal = new ChangesProposal({

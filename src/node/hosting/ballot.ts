@@ -1,6 +1,15 @@
-// Has one partition vote on transactions over several partitions, while this node leads it. Where two want the same key,
-// the older one waits for the younger one, never the other way round (RULES 56). Owns who waits for which key; what it has
-// forgotten costs time, nothing else.
+// Participant side of two-phase commit (`routing/coordinator.ts`). Runs on a partition's leader and
+// proposes `prepare` entries.
+//
+// Lock conflicts are resolved with wait-die, which prevents deadlock (invariant: wait-die). A
+// transaction that is at least as old as every holder and waiter of its locked keys waits for up to
+// `WAITING_MS_MAX`. Any other transaction is rejected with `busy`, and its coordinator retries it
+// with the original start time. A waiter also reserves its keys against younger transactions, so
+// that it does not starve.
+//
+// A prepare carries the transaction's age instead of its start time, so no clocks are compared
+// between nodes. The ages of holders and waiters are kept in memory only. Losing them causes extra
+// retries but is safe, because the locks themselves are replicated state.
 
 import type { Clock } from "../../platform/ports.ts";
 import type { ProposalOutcome } from "../../replica/proposals.ts";
@@ -25,7 +34,7 @@ export interface BallotParts {
   readonly store: Pick<Store, "transactions" | "holds">;
   readonly gate: LockGate;
   readonly standstill: Pick<Standstill, "isOn">;
-  /** Why the entry may not enter the log now. Does not look at locked keys. */
+  /** Returns why an entry cannot be proposed now, if there is a reason. Does not check locks. */
   refusal(envelope: Uint8Array): Failure | undefined;
   propose(
     envelope: Uint8Array,
@@ -35,14 +44,20 @@ export interface BallotParts {
   answerOf(applied: Applied): WriteAnswer | Failure;
 }
 
-/** Between two looks at whether keys are free. */
+/** Interval at which a waiting prepare rechecks its locks. */
 const LOOK_INTERVAL_MS = 1;
-/** How long a vote waits for keys: other leaders take the locks of its transaction for abandoned after a second. */
+/**
+ * Maximum wait for locks. It is below the one second after which other participants start
+ * recovering the transaction.
+ */
 const WAITING_MS_MAX = 600;
-/** Holders remembered beyond those whose keys are locked. */
+/** Number of stale entries in `#holders` that are tolerated before a cleanup. */
 const LEFT_OVER_MAX = 1_000;
 
-/** The later partitions of a moment would wait for what is locked here, and it for them. */
+/**
+ * Rejection of a prepare during a consistent cut. Queuing it would block the cut: its other
+ * participants cannot drain while it waits.
+ */
 const HELD_UP: Failure = {
   ...failure("busy", "none", "writes wait while a moment of all partitions is looked for"),
   keys: [],
@@ -52,7 +67,7 @@ interface Vote {
   readonly envelope: Uint8Array;
   readonly command: PrepareCommand;
   readonly keys: readonly Key[];
-  /** When its transaction began, by this node's clock. */
+  /** Start time of the transaction, on this node's monotonic clock. */
   readonly bornMs: number;
   readonly deadlineMs: number;
   readonly waitsUntilMs: number;
@@ -61,22 +76,25 @@ interface Vote {
 
 export class Ballot {
   readonly #parts: BallotParts;
-  /** When the last transaction that has locked a key was born. */
+  /** For each key, the start time of the last transaction that locked it. */
   #holders = new Map<Key, number>();
-  /** When the oldest one was born that waits for a key. */
+  /** For each key, the start time of the oldest transaction that waits for it. */
   #waiting = new Map<Key, number>();
 
   constructor(parts: BallotParts) {
     this.#parts = parts;
   }
 
-  /** `envelope`: an encoded `prepare`; in the place of its time, how long ago its transaction has begun. */
+  /**
+   * Handles an encoded `prepare`, whose time field holds the transaction's age. `settle` receives
+   * the vote.
+   */
   vote(
     envelope: Uint8Array,
     deadlineMs: number,
     settle: (answer: WriteAnswer | Failure) => void,
   ): void {
-    // The bytes may be of a frame that is used again.
+    // The bytes may belong to a network buffer that will be reused.
     const own = envelope.slice();
     const { command, timeMs: ageMs } = decodeEnvelope(own);
     if (command.kind !== "prepare") throw new Error("Only a prepare asks for a vote");
@@ -120,7 +138,7 @@ export class Ballot {
   /**
    * Returns the bytes to propose. They are a copy, because a proposal keeps them and the vote may
    * be repeated. A coordinator of an earlier release may have sent comparisons that no lock
-   * protects; these are evaluated here (legacy_prepare.ts).
+   * protects; these are evaluated here (`store/spread/legacy_prepare.ts`).
    */
   #entryFor({ envelope, command }: Vote): Uint8Array | Failure {
     const { gate, store } = this.#parts;
@@ -135,7 +153,10 @@ export class Ballot {
     return encodeEnvelope({ ...decodeEnvelope(envelope), command: { ...command, txn } });
   }
 
-  /** Asks again in a moment if all that hold or want the locked keys are younger. */
+  /**
+   * Applies wait-die: retries shortly if no holder or waiter of the locked keys is older, and
+   * otherwise rejects the prepare.
+   */
   #waitOrLeave(vote: Vote, locked: Failure): void {
     const { clock } = this.#parts;
     const { bornMs, settle, waitsUntilMs } = vote;

@@ -1,5 +1,6 @@
-// Messages to all nodes, at most once each: what a link does not take in time is lost. For news that is worth nothing
-// later; what must arrive goes through a log. The sender learns what the nodes in reach say to its message.
+// Best-effort broadcast to all other nodes, used for notifications such as Redis pub/sub. Delivery
+// is at most once: a message that a connection cannot carry in time is dropped, so anything that
+// must arrive belongs in a Raft log. The sender receives the replies of the nodes that respond.
 
 import { BytesReader, BytesWriter, CodecError } from "../../base/codec.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -10,20 +11,23 @@ import type { WireBroadcastResponse } from "../wire_types.ts";
 import type { NodeParts } from "./node_parts.ts";
 
 const BUDGET_MS = 5_000;
-/** A node that hangs does not hold up those who ask all. */
+/** Maximum wait for replies, so that a hung node does not block the sender. */
 const ASK_MS = 300;
 /**
- * How a request with messages begins; each stands after its length u32. The kinds of forward.ts, which ask for
- * something, are lower.
+ * First byte of a broadcast request, above all `RequestKind` values. The messages follow, each
+ * prefixed with its length as u32.
  */
 const MESSAGES = 0x80;
 
-/** Whether another node's request brings messages for {@linkcode Broadcast.receive}. */
+/** Returns whether a peer request is a broadcast for {@linkcode Broadcast.receive}. */
 export function bringsMessages(request: Uint8Array): boolean {
   return request[0] === MESSAGES;
 }
 
-/** Takes a message of another node; the sender is told what it returns, which JSON has to be able to carry. */
+/**
+ * Handles a message from another node. The return value is the reply, and must be serializable as
+ * JSON.
+ */
 export type BroadcastListener = (message: Uint8Array) => unknown;
 
 type Asker = (replies: readonly unknown[]) => void;
@@ -31,23 +35,23 @@ type Asker = (replies: readonly unknown[]) => void;
 export class Broadcast {
   readonly #parts: NodeParts;
   #listener: BroadcastListener = () => null;
-  /** Sent in this turn of the event loop, each after its length, and who asks. */
+  /** The messages of this turn of the event loop, and the callbacks for their replies. */
   #waiting: { readonly bytes: BytesWriter; readonly askers: Asker[] } | undefined;
-  /** By peer: bytes that it has not answered yet. */
+  /** Unacknowledged bytes by peer. */
   readonly #inFlight = new Map<NodeId, number>();
 
   constructor(parts: NodeParts) {
     this.#parts = parts;
   }
 
-  /** Calls `listener`, and no earlier one, with every message that another node sends. */
+  /** Sets the listener for messages from other nodes, replacing any earlier one. */
   listen(listener: BroadcastListener): void {
     this.#listener = listener;
   }
 
   /**
-   * Sends a message to all other nodes; messages of one node arrive in their order. Resolves with what the nodes in
-   * reach say to it, as far as they do so soon.
+   * Sends a message to all other nodes. Messages from one node arrive in order. Resolves with the
+   * non-null replies that arrive within `ASK_MS`.
    */
   ask(message: Uint8Array): Promise<readonly unknown[]> {
     return new Promise((resolve) => this.#add(message, resolve));
@@ -73,7 +77,7 @@ export class Broadcast {
     const { nodeId, topology, transport } = this.#parts;
     const answers: Promise<readonly unknown[]>[] = [];
     for (const { nodeId: other } of topology.map.members) {
-      // Older nodes would not know what is meant.
+      // Older versions do not support broadcasts.
       const understands = (transport.versionOf(other) ?? 0) >= Level.ClusterMarks;
       if (other !== nodeId && understands && transport.isUp(other)) {
         answers.push(this.#sendTo(other, request));
@@ -82,7 +86,7 @@ export class Broadcast {
     this.#gather(askers, answers);
   }
 
-  /** Tells each asker what has been said to its message. */
+  /** Collects the nodes' replies, and passes each sender the replies to its message. */
   #gather(askers: readonly Asker[], answers: readonly Promise<readonly unknown[]>[]): void {
     const replies = askers.map((): unknown[] => []);
     let open = answers.length;
@@ -104,10 +108,10 @@ export class Broadcast {
     }
   }
 
-  /** What the node says to each message; nothing of one that does not say. */
+  /** Returns the node's reply to each message, or an empty list if it does not respond. */
   async #sendTo(to: NodeId, body: Uint8Array): Promise<readonly unknown[]> {
     const before = this.#inFlight.get(to) ?? 0;
-    // A peer that does not keep up must not hold up requests on the same link.
+    // Drop messages to a slow peer, so that they do not delay requests on the same connection.
     if (before > 0 && before + body.length > BROADCAST_IN_FLIGHT_BYTES_MAX) return [];
     this.#inFlight.set(to, before + body.length);
     const result = await this.#parts.transport.request(to, body, BUDGET_MS);
@@ -117,7 +121,9 @@ export class Broadcast {
     return Array.isArray(answer?.replies) ? answer.replies : [];
   }
 
-  /** Takes what another node has sent, and answers it. What can't be read is lost like any other message. */
+  /**
+   * Delivers a broadcast from another node and returns the replies. Malformed messages are dropped.
+   */
   receive(request: Uint8Array): Uint8Array {
     const reader = new BytesReader(request);
     const replies: unknown[] = [];

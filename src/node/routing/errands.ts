@@ -1,5 +1,6 @@
-// What the door of one node has the door of another do: that of the node which leads a partition, and so has all that its
-// keys hold. Knows nothing of what it is; the doors' own bytes travel both ways. Done once at most (RULES 13).
+// Command forwarding between frontends. A frontend sends a command to the frontend on the
+// partition's leader, which has the current data. The request and the response are opaque bytes,
+// and a command is executed at most once (invariant: command-forwarded-once).
 
 import { BytesReader, BytesWriter } from "../../base/codec.ts";
 import type { PartitionId } from "../../base/ids.ts";
@@ -9,7 +10,7 @@ import type { ErrandAnswer, Failure, RequestOptions } from "../api_types.ts";
 import type { Operation } from "./operations.ts";
 import type { Router } from "./router.ts";
 
-/** Does what a request asks for. Never rejects. */
+/** Executes a forwarded command and returns its response. Never rejects. */
 export type ErrandListener = (request: Uint8Array) => Promise<Uint8Array>;
 
 const CLOSED = failure("unavailable", "none", "the node that was asked has no such door");
@@ -21,7 +22,7 @@ class Errand implements Operation<ErrandAnswer> {
   constructor(
     readonly partition: PartitionId,
     readonly request: Uint8Array,
-    /** For when the leader turns out to be here. */
+    /** Executes the command if this node turns out to be the leader. */
     readonly here: (request: Uint8Array) => Promise<ErrandAnswer | Failure>,
   ) {}
 
@@ -49,7 +50,7 @@ export class Errands {
     this.#router = router;
   }
 
-  /** Has `listener`, and no earlier one, do what other nodes ask for. */
+  /** Sets the listener for forwarded commands, replacing any earlier one. */
   listen(listener: ErrandListener): void {
     this.#listener = listener;
   }
@@ -68,9 +69,9 @@ export class Errands {
     return { ok: true, bytes: await this.#listener(request) };
   }
 
-  /** The answer to another node. */
+  /** Executes a command from another node and returns the encoded response. */
   async receive(reader: BytesReader): Promise<Uint8Array> {
-    // Copied: it outlives the frame.
+    // The bytes are copied because they outlive the network buffer.
     const answer = await this.#do(reader.raw(reader.remaining).slice());
     if (!answer.ok) return packedWith(answer, (writer) => writer, 0);
     const { bytes } = answer;

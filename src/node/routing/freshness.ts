@@ -1,9 +1,10 @@
-// How fresh this node's replica of one partition is. A round to the leader that began at T and was
-// confirmed by a quorum at index c proves: once the replica has applied c, it holds all that was committed
-// before T. T is a reading of this node's own monotonic clock, so no two clocks are ever compared.
+// Bounds the staleness of a local replica with periodic ReadIndex probes. If a probe starts at time
+// T and the leader confirms index c with a quorum, then a replica that has applied c has everything
+// committed before T. T comes from this node's monotonic clock, so clocks are never compared
+// between nodes.
 //
-// A heartbeat's commit index would not do: a leader that was deposed goes on sending them for an election
-// timeout, while its successor commits.
+// A heartbeat's commit index would not be enough, because a deposed leader keeps sending heartbeats
+// for up to an election timeout while its successor commits.
 
 import type { LogIndex } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
@@ -11,22 +12,25 @@ import type { Clock } from "../../platform/ports.ts";
 interface FreshnessParts {
   readonly clock: Clock;
   readonly replica: { readonly appliedIndex: LogIndex };
-  /** A linearizable look at the leader, begun now: the index it stood at; undefined if it failed. */
+  /** Returns the leader's applied index after a new ReadIndex, or undefined if the probe fails. */
   confirm(): Promise<LogIndex | undefined>;
 }
 
-/** Rounds go on by themselves for this long after the last read that asked for freshness. */
+/** Time for which probing continues after the last read with a staleness bound. */
 const DEMAND_MS = 5_000;
 const INTERVAL_MS_MIN = 20;
 const INTERVAL_MS_MAX = 1_000;
-/** Bound of confirmed rounds that wait to be applied: a replica that lags by more begins no further ones. */
+/**
+ * Maximum number of confirmed probes whose index is not applied yet. A replica that lags further
+ * stops probing.
+ */
 const AWAITED_MAX = 32;
 
 export class Freshness {
   readonly #parts: FreshnessParts;
-  /** The state holds all that was committed before this moment. */
+  /** The replica has applied everything committed before this time. */
   #freshAtMs = -Infinity;
-  /** Confirmed moments whose index is not applied yet, oldest first, indexes ascending. */
+  /** Confirmed probes whose index is not applied yet, oldest first. */
   #awaited: { readonly atMs: number; readonly index: LogIndex }[] = [];
   #asking = false;
   #lastAskedMs = -Infinity;
@@ -37,7 +41,9 @@ export class Freshness {
     this.#parts = parts;
   }
 
-  /** How old the state may be, ms; undefined if nothing was ever confirmed. */
+  /**
+   * Returns an upper bound on the replica's staleness, or undefined if no probe has succeeded yet.
+   */
   ageMs(): number | undefined {
     this.#settle();
     return this.#freshAtMs === -Infinity
@@ -45,11 +51,14 @@ export class Freshness {
       : this.#parts.clock.monotonicMs() - this.#freshAtMs;
   }
 
-  /** A reader wants the state no older than this: rounds will be frequent enough, if the leader answers. */
+  /**
+   * Registers a reader's staleness bound, so that probes are frequent enough to meet it while the
+   * leader responds.
+   */
   demand(maxStalenessMs: number): void {
     const nowMs = this.#parts.clock.monotonicMs();
     const wantedMs = Math.min(INTERVAL_MS_MAX, Math.max(INTERVAL_MS_MIN, maxStalenessMs / 3));
-    // The strictest of the recent readers sets the pace.
+    // The strictest recent bound determines the interval.
     if (nowMs - this.#lastDemandMs > DEMAND_MS || wantedMs < this.#intervalMs) {
       this.#intervalMs = wantedMs;
     }
@@ -57,7 +66,7 @@ export class Freshness {
     this.#askIfDue(nowMs);
   }
 
-  /** Call at every tick. */
+  /** Starts a probe if one is due. Call on every tick. */
   tick(): void {
     const nowMs = this.#parts.clock.monotonicMs();
     if (nowMs - this.#lastDemandMs <= DEMAND_MS) this.#askIfDue(nowMs);

@@ -1,6 +1,6 @@
-// Pages of several partitions for scans: each node is asked once for all the partitions that it leads, and merges their
-// records. A partition that the node can't answer for is asked for alone (router.ts), and so is each partition of a node
-// whose program does not know this request.
+// Scatter-gather for multi-partition scans. Each leader node gets one request for all its
+// partitions, and merges their records into one page. A partition is read individually through
+// `router.ts` if that node could not serve it or runs a version without this request.
 
 import type { NodeId, PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
@@ -25,7 +25,7 @@ import { PAGE } from "./reads.ts";
 import { forwardBudgetMs, type Router } from "./router.ts";
 import type { Topology } from "../topology.ts";
 
-/** Finds the replica of a partition on this node. */
+/** Returns the local replica of a partition, if there is one. */
 type FindHosted = (partition: PartitionId) => HostedData | undefined;
 
 export interface JointParts {
@@ -38,7 +38,7 @@ export interface JointParts {
   readonly topology: Pick<Topology, "map">;
 }
 
-/** As `KvService.scanPages` says. */
+/** Implements `KvService.scanPages`. */
 export async function scanPages(
   parts: JointParts,
   partitions: readonly PartitionId[],
@@ -82,7 +82,8 @@ export async function scanPages(
   }));
   const gone = [...failures.keys()].filter((one) => failures.get(one)!.code === "history-gone");
   if (gone.length > 0) {
-    // A moment is kept by the nodes that led then: others may lead now.
+    // A pinned view stays on the node that led when the cut was taken, which may no longer be the
+    // leader.
     const query = queryFor(gone.length);
     const others = topology.map.members.map(({ nodeId }) => {
       return ask(parts, nodeId, gone, query, Math.max(1, deadlineMs - clock.monotonicMs()));
@@ -95,7 +96,10 @@ export async function scanPages(
   return { pages, failures };
 }
 
-/** Partitions by the node that leads them, undefined for this one, where that is worth a request of its own. */
+/**
+ * Groups partitions by their leader's node, with undefined for this node. Omits groups of one
+ * partition, unknown leaders and nodes that do not support the request.
+ */
 export function groupsOf(
   { leaders, transport }: Pick<JointParts, "leaders" | "transport">,
   partitions: Iterable<PartitionId>,
@@ -116,7 +120,7 @@ export function groupsOf(
   return groups;
 }
 
-/** A page of those of the partitions that the node leads; undefined without an answer. */
+/** Requests a page of those `partitions` that the node leads. Returns undefined if that fails. */
 export async function ask(
   { transport }: Pick<JointParts, "transport">,
   nodeId: NodeId,
@@ -130,9 +134,10 @@ export async function ask(
 }
 
 /**
- * Reads a page of those of the partitions that are led here, after a ReadIndex round of each; undefined if none is. All
- * are read in one step, once the last one may be: what one has applied since its own round was committed since. Of a
- * moment those are read that are kept here.
+ * Reads one page of those `partitions` that this node leads, or returns undefined if there are
+ * none. All are read in one step after the last ReadIndex completes; that is still linearizable,
+ * because anything applied since a partition's own ReadIndex is committed. If the query names a
+ * cut, the local pinned views are read instead.
  */
 export function readHere(
   hosted: FindHosted,
@@ -171,7 +176,7 @@ interface PartitionState extends ReadAt {
   readonly store: Store;
 }
 
-/** Replicas as they are now. */
+/** Returns the current state of the replicas that are serving. */
 function statesOf(replicas: readonly HostedData[]): PartitionState[] {
   return replicas.filter(({ replica }) => replica.serving).map(
     ({ partition, replica: { appliedIndex }, data: { store, shownTimeMs: timeMs } }) => ({
@@ -183,7 +188,10 @@ function statesOf(replicas: readonly HostedData[]): PartitionState[] {
   );
 }
 
-/** One page of some states. A partition is left out if the page would begin with a key that is locked. */
+/**
+ * Merges one page from several states. A partition is omitted if its locked key would start the
+ * page.
+ */
 function pageOf(
   states: readonly PartitionState[],
   query: PageQuery,
@@ -212,7 +220,7 @@ function pageOf(
   return undefined;
 }
 
-/** A partition's page as one of several would be. */
+/** Converts a single partition's page to a multi-partition page. */
 export function jointPageOf(
   { partition, appliedIndex, timeMs, records, count, resume }: PageAnswer,
 ): JointPage {

@@ -1,12 +1,12 @@
-// Linearizable looks at partitions' leaders, for the index that each stands at. Those that begin in one turn travel
-// together: each node is asked once for all the partitions that it leads.
+// Fetches the applied index of partitions' leaders with linearizable reads. Probes that start in
+// the same turn of the event loop are batched into one request per leader node.
 
 import type { LogIndex, NodeId, PartitionId } from "../../base/ids.ts";
 import { LOOK } from "../../store/mod.ts";
 import { ask, groupsOf, type JointParts } from "./joint_pages.ts";
 import { PAGE } from "./reads.ts";
 
-/** A look that fails is repeated by the caller. */
+/** Options of a probe. The caller retries one that fails. */
 const OPTIONS = { forward: "forward", timeoutMs: 1_000 } as const;
 
 type LookParts = Pick<JointParts, "clock" | "leaders" | "router" | "transport">;
@@ -24,7 +24,10 @@ export class LeaderLooks {
     this.#parts = parts;
   }
 
-  /** An index by which all is applied that was committed before the call; undefined if the leader can't be asked. */
+  /**
+   * Returns an index that covers everything committed before the call, or undefined if the leader
+   * cannot be reached.
+   */
   look(partition: PartitionId): Promise<LogIndex | undefined> {
     return new Promise((settle) => {
       if (this.#awaited.push({ partition, settle }) === 1) {
@@ -48,7 +51,7 @@ export class LeaderLooks {
       const found = new Map(page?.parts.map((part) => [part.partition, part.appliedIndex]));
       for (const partition of group) {
         const index = found.get(partition);
-        // Another node may lead it by now: the router finds out.
+        // The leader may have changed, so let the router find it.
         if (index === undefined) askAlone(partition);
         else settle(partition, index);
       }

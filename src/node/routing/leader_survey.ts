@@ -1,6 +1,7 @@
-// Asks the other members which partitions they lead, for partitions without a replica here: the routing table for
-// clients and the balance of leaders need the leaders of all partitions. A wrong entry costs a hop. The node that balances
-// leaders learns from the same answers which disks are slow.
+// Leader discovery for partitions without a local replica: periodically asks the other members
+// which partitions they lead. The clients' routing table and leader balancing need all leaders, and
+// a stale entry costs only an extra hop. The responses also show the meta group's leader which
+// nodes have slow disks.
 
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
 import type { CallResult } from "../../transport/mod.ts";
@@ -14,7 +15,10 @@ interface SurveyParts extends NodeParts {
 }
 
 const INTERVAL_MS = 2000;
-/** Known leaders are asked about this often: no refused request may have corrected a wrong entry. */
+/**
+ * Refresh interval while all leaders are known. A stale entry may never be corrected by a rejected
+ * request.
+ */
 const REFRESH_MS = 10_000;
 const ANSWER_TIMEOUT_MS = 1000;
 
@@ -28,7 +32,7 @@ export class LeaderSurvey {
     this.#parts = parts;
   }
 
-  /** Call at every tick. */
+  /** Polls the members when that is due. Call on every tick. */
   tick(): void {
     const nowMs = this.#parts.clock.monotonicMs();
     if (nowMs < this.#nextMs) return;
@@ -47,17 +51,22 @@ export class LeaderSurvey {
     }
   }
 
-  /** Whether the member said last that its disk is slow. Known of this node, and to the node that balances leaders. */
+  /**
+   * Returns whether the member last reported a slow disk. For other members, only the meta group's
+   * leader keeps this current.
+   */
   isSlow(nodeId: NodeId): boolean {
     return nodeId === this.#parts.nodeId ? this.#parts.wal.diskSlow : this.#slow.has(nodeId);
   }
 
-  /** Whether this node balances leaders. */
+  /** Returns whether this node leads the meta group, and therefore balances leaders. */
   #balances(): boolean {
     return this.#parts.hosting.meta()?.replica.isLeader ?? false;
   }
 
-  /** Whether a leader is not known here. */
+  /**
+   * Returns whether the leader of a partition without a local replica is unknown or unreachable.
+   */
   #isWanted(): boolean {
     const { topology, leaders, transport } = this.#parts;
     return topology.map.partitions.some(({ partition }) => {
@@ -67,7 +76,7 @@ export class LeaderSurvey {
     });
   }
 
-  /** Whether some partition has no replica here. */
+  /** Returns whether any data partition has no local replica. */
   #hasElsewhere(): boolean {
     return this.#parts.topology.map.partitions.some(({ partition }) =>
       this.#isElsewhere(partition)
@@ -92,12 +101,12 @@ export class LeaderSurvey {
 }
 
 export interface SurveyAnswer {
-  /** The data partitions led there. */
+  /** The data partitions that the responding node leads. */
   readonly leads: readonly PartitionId[];
   readonly slowDisk?: true;
 }
 
-/** The answer to another node's survey. */
+/** Returns the response to a `Leads` request. */
 export function surveyAnswer(hosting: Hosting, wal: Pick<Wal, "diskSlow">): SurveyAnswer {
   const leads: PartitionId[] = [];
   for (const hosted of hosting.all()) {

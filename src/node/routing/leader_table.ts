@@ -1,5 +1,5 @@
-// Where each partition's leader is, as far as this node knows: from its own replica, or from what other
-// nodes answered. A wrong entry costs a hop, never correctness.
+// Leader cache: finds each partition's leader from the local replica or, without one, from hints in
+// other nodes' responses. A stale entry costs an extra hop but never affects correctness.
 
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
@@ -8,10 +8,13 @@ import type { Hosting } from "../hosting/hosting.ts";
 import type { DataPartition } from "../hosting/data_partition.ts";
 import type { Topology } from "../topology.ts";
 
-/** Where the leader of a partition is, as this node knows it. */
+/** Where to send a request for a partition. */
 export type Route =
   | { readonly kind: "local"; readonly partition: DataPartition }
-  /** `http`: where clients reach it; undefined if it is only thought to know the leader. */
+  /**
+   * `http` is the leader's client address. It is undefined if the node is only a replica that may
+   * know the leader.
+   */
   | { readonly kind: "remote"; readonly nodeId: NodeId; readonly http: string | undefined }
   | { readonly kind: "unknown" };
 
@@ -21,13 +24,13 @@ interface LeaderTableParts {
   readonly topology: Topology;
   readonly transport: Transport;
   readonly hosting: Hosting;
-  /** Nodes speak TLS to clients: all of a cluster do, or none. */
+  /** Whether nodes serve clients over TLS. This is the same on all nodes of a cluster. */
   readonly isSecure: boolean;
 }
 
 export class LeaderTable {
   readonly #parts: LeaderTableParts;
-  /** For partitions without a replica here. */
+  /** Leader hints for partitions without a local replica. */
   readonly #noted = new Map<PartitionId, NodeId>();
   #rotation = 0;
   #waiting: { deadlineMs: number; resolve: () => void }[] = [];
@@ -36,7 +39,7 @@ export class LeaderTable {
     this.#parts = parts;
   }
 
-  /** The node that leads a data partition; undefined if it is not known. */
+  /** Returns the node that leads a data partition, if it is known. */
   leaderOf(partition: PartitionId): NodeId | undefined {
     const hosted = this.#parts.hosting.data(partition);
     if (hosted === undefined) return this.#noted.get(partition);
@@ -44,13 +47,13 @@ export class LeaderTable {
     return leader === 0 ? undefined : this.#parts.topology.nodeOf(partition, leader);
   }
 
-  /** The node that leads the meta group, if this node holds a replica of it that knows. */
+  /** Returns the node that leads the meta group, if the local meta replica knows it. */
   metaLeader(): NodeId | undefined {
     const meta = this.#parts.hosting.meta();
     return meta && this.#parts.topology.nodeOf(META_PARTITION, meta.replica.leader);
   }
 
-  /** The known leaders of data partitions. */
+  /** Returns the known leaders of all data partitions. */
   known(): ReadonlyMap<PartitionId, NodeId> {
     const leaders = new Map<PartitionId, NodeId>();
     for (const { partition } of this.#parts.topology.map.partitions) {
@@ -60,7 +63,7 @@ export class LeaderTable {
     return leaders;
   }
 
-  /** Another node said that `nodeId` leads `partition`; undefined: that the noted one does not lead it. */
+  /** Records a hint that `nodeId` leads `partition`. Undefined clears the hint. */
   note(partition: PartitionId, nodeId: NodeId | undefined): void {
     if (nodeId === undefined) this.#noted.delete(partition);
     else this.#noted.set(partition, nodeId);
@@ -73,7 +76,8 @@ export class LeaderTable {
     }
     let nodeId = this.leaderOf(partition);
     let leads = true;
-    // Without a replica here, any node that has one can name the leader when the noted one is gone.
+    // If the cached leader is unknown or unreachable, any node with a replica can name the current
+    // one.
     if (hosted === undefined && (nodeId === undefined || !this.#parts.transport.isUp(nodeId))) {
       nodeId = this.#anyReplica(partition);
       leads = false;
@@ -83,18 +87,18 @@ export class LeaderTable {
     ) {
       return { kind: "unknown" };
     }
-    // A client is redirected to a leader only, never to a node that may know one.
+    // A client is redirected only to a leader, never to a node that merely may know it.
     const http = leads ? this.#parts.topology.member(nodeId)?.http : undefined;
     const scheme = this.#parts.isSecure ? "https://" : "";
     return { kind: "remote", nodeId, http: http && scheme + http };
   }
 
-  /** Some other node with a replica of a partition; each call may give another one. */
+  /** Returns a reachable node with a replica of the partition, rotating between calls. */
   replicaElsewhere(partition: PartitionId): NodeId | undefined {
     return this.#anyReplica(partition);
   }
 
-  /** Another node with a replica of the partition, which can name its leader. */
+  /** Returns the next reachable node with a replica of the partition, in round-robin order. */
   #anyReplica(partition: PartitionId): NodeId | undefined {
     const replicas = this.#parts.topology.map.partitions[partition]?.replicas ?? [];
     for (let i = 0; i < replicas.length; i++) {
@@ -104,7 +108,7 @@ export class LeaderTable {
     return undefined;
   }
 
-  /** Something about leaders, links or the map has changed. */
+  /** Wakes all waiters. Call when a leader, a connection or the cluster map changes. */
   changed(): void {
     if (this.#waiting.length === 0) return;
     const waiting = this.#waiting;
@@ -112,12 +116,12 @@ export class LeaderTable {
     for (const { resolve } of waiting) resolve();
   }
 
-  /** Resolves at the next change, or once `deadlineMs` has passed. */
+  /** Resolves at the next change, or at the first tick after `deadlineMs`. */
   nextChange(deadlineMs: number): Promise<void> {
     return new Promise((resolve) => this.#waiting.push({ deadlineMs, resolve }));
   }
 
-  /** Resolves the waits whose deadline has passed. Call at every tick. */
+  /** Wakes the waiters whose deadline has passed. Call on every tick. */
   expire(): void {
     if (this.#waiting.length === 0) return;
     const nowMs = this.#parts.clock.monotonicMs();

@@ -1,4 +1,4 @@
-// Proposes to the meta group, here or at whichever member leads it.
+// Proposes commands to the meta group, locally or by forwarding them to its leader, with retries.
 
 import { encodeCommand, type MetaCommand, type MetaResult } from "../../partition/mod.ts";
 import type { CallResult } from "../../transport/mod.ts";
@@ -8,11 +8,11 @@ import { RequestOutcome } from "../request_outcome.ts";
 import type { Failure } from "../api_types.ts";
 import type { NodeParts } from "./node_parts.ts";
 
-/** Between two attempts, if the leader does not change. */
+/** Delay between attempts while the leader does not change. */
 const RETRY_INTERVAL_MS = 50;
 
 interface MetaProposalsParts extends NodeParts {
-  /** Aborted when the node stops. */
+  /** Signal that aborts when the node stops. */
   readonly stopping: AbortSignal;
 }
 
@@ -23,7 +23,9 @@ export class MetaProposals {
     this.#parts = parts;
   }
 
-  /** Proposes until it is applied or refused for what it asks, at most for `timeoutMs`. */
+  /**
+   * Retries a command until it is applied, the state machine rejects it, or `timeoutMs` elapses.
+   */
   async propose(command: MetaCommand, timeoutMs: number): Promise<MetaResult | Failure> {
     const { clock, leaders, stopping } = this.#parts;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
@@ -39,14 +41,14 @@ export class MetaProposals {
         // The command may have been rejected because an earlier attempt of it was applied.
         return outcome.isNone ? result : outcome.report(failure("conflict", "none", result.detail));
       }
-      // Meta commands are idempotent or name what they expect, so any of them may be repeated.
+      // Meta commands are idempotent or carry a precondition, so all are safe to retry.
       outcome.recordFailure(last = result);
       await leaders.nextChange(Math.min(deadlineMs, clock.monotonicMs() + RETRY_INTERVAL_MS));
     }
     return outcome.report(last);
   }
 
-  /** Undefined if there was no node to ask. */
+  /** Makes one attempt. Returns undefined if there is no node to send it to. */
   async #attempt(
     command: Uint8Array,
     attempt: number,
@@ -62,7 +64,7 @@ export class MetaProposals {
     return metaAnswer(await transport.request(target, request, timeoutMs, true));
   }
 
-  /** Proposes once, to the replica on this node. */
+  /** Proposes the command once to the local meta replica. */
   proposeHere(command: Uint8Array, timeoutMs: number): Promise<MetaResult | Failure> {
     const meta = this.#parts.hosting.meta();
     if (meta === undefined) {
@@ -90,13 +92,13 @@ function metaAnswer(result: CallResult): MetaResult | Failure {
   }
 }
 
-/** The meta group has committed the intent in the map of this epoch. */
+/** A change that the meta group has committed, with the epoch of the resulting map. */
 export interface Accepted {
   readonly ok: true;
   readonly epoch: number;
 }
 
-/** A meta command's result as an admin verb answers it. */
+/** Converts a meta command's result to the response of an admin operation. */
 export function acceptedOr(result: MetaResult | Failure): Accepted | Failure {
   if (result.ok) return { ok: true, epoch: result.epoch };
   return "outcome" in result ? result : failure("conflict", "none", result.detail);

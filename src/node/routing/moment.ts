@@ -1,6 +1,24 @@
-// Finds a moment of all data partitions (RULES 108). The first look brings each to a standstill, the second asks whether
-// it still is at the same index. If all are, all were there together when the first looks had ended. Owns which looks
-// prove that, and how often it is tried.
+// Coordinator of the consistent-cut protocol, which backups and snapshot scans use. A cut is one
+// applied index per partition such that all partitions were in those states at the same instant and
+// no transaction is partly applied (invariant: consistent-cut). The store has no MVCC, so the
+// protocol briefly pauses writes.
+//
+// 1. Round 1, on all partitions concurrently: the leader raises its write barrier
+//    (`hosting/standstill.ts`), waits until every proposal is applied and no transaction is
+//    prepared, and returns its applied index. If requested, it pins a view of that state
+//    (`hosting/kept_moments.ts`).
+// 2. Round 2, after all responses to round 1: the leader confirms its leadership with a ReadIndex,
+//    checks that its applied index has not moved, and lowers the barrier.
+//
+// If both rounds succeed everywhere, each partition was in its reported state from its round 1
+// until its round 2. All those intervals contain the instant between the rounds, which is the cut.
+// It includes every write acknowledged before the call. A transaction that has committed in only
+// some partitions is still prepared in the others, so it cannot be in progress at the cut.
+//
+// Safety depends only on the check in round 2; the barrier just makes success likely. If a barrier
+// times out, a leader changes or another cut is in progress, the attempt fails and is retried with
+// a longer barrier after a random pause. If this coordinator crashes, the barriers and the unread
+// views expire.
 
 import type { NodeId, PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
@@ -28,9 +46,15 @@ export interface MomentParts {
   readonly router: Pick<Router, "read">;
 }
 
-/** Longest that the first try holds up writes; it doubles up to STANDSTILL_MS_MAX: slow disks need more. */
+/**
+ * Maximum duration of the barrier in the first attempt. It doubles up to `STANDSTILL_MS_MAX`,
+ * because slow disks take longer to drain.
+ */
 const HOLD_MS = 100;
-/** Writes go on for at least this long between two tries; up to twice that, so that two who try do not meet again. */
+/**
+ * Minimum pause between attempts. The actual pause is random, up to twice this, so that competing
+ * cuts do not collide again.
+ */
 const PAUSE_MS = 100;
 
 export class Moments {
@@ -41,7 +65,10 @@ export class Moments {
     this.#parts = parts;
   }
 
-  /** Tries until it succeeds or the time is over. Never rejects. */
+  /**
+   * Takes a cut, retrying until the timeout. With `keeps`, the leaders pin their views. Never
+   * rejects.
+   */
   async find(
     partitions: readonly PartitionId[],
     keeps: boolean,
@@ -66,7 +93,7 @@ export class Moments {
     }
   }
 
-  /** `busy` if another try may succeed. */
+  /** Makes one attempt. Fails with `busy` if a retry may succeed. */
   async #try(
     partitions: readonly PartitionId[],
     look: MomentLook,
@@ -74,7 +101,7 @@ export class Moments {
   ): Promise<MomentAnswer | Failure> {
     const first = await this.#lookAt(partitions, () => look, deadlineMs);
     if (!Array.isArray(first)) return first;
-    // Also where no moment can come of it: it lets writes go on.
+    // Round 2 runs even if a partition did not drain, because it lowers the barriers.
     const second = await this.#lookAt(
       partitions,
       (i) => ({ ...look, since: first[i].appliedIndex }),
@@ -91,7 +118,7 @@ export class Moments {
     return failure("busy", "none", detail);
   }
 
-  /** At all partitions at once; the first failure if there is one. */
+  /** Runs one round on all partitions concurrently. Returns the first failure if there is any. */
   async #lookAt(
     partitions: readonly PartitionId[],
     lookAt: (place: number) => MomentLook,

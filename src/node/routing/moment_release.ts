@@ -1,12 +1,13 @@
-// Broadcasts the release of a snapshot. Every member is told, because the views stay with the nodes
-// that led when the snapshot was taken. Delivery is best effort: a view that misses it times out.
+// Broadcasts the release of a snapshot. Every member is notified, because the views stay with the
+// nodes that led when the snapshot was taken. Delivery is best effort: a view that misses it times
+// out.
 
 import { Level } from "../../base/levels.ts";
 import { encodeReleaseRequest } from "../forward.ts";
 import type { NodeParts } from "./node_parts.ts";
 
 const RELEASE_TIMEOUT_MS = 5_000;
-/** The newest protocol version whose nodes do not know the request. */
+/** The highest protocol version that does not support the request. */
 const VERSION_WITHOUT_RELEASE = Level.JointPages;
 
 export function broadcastRelease(

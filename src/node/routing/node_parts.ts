@@ -1,4 +1,4 @@
-// What most parts of a node work with. node.ts makes them, and hands them on together. Types only.
+// The dependencies that most components of a node share. `node.ts` creates them.
 
 import type { NodeId } from "../../base/ids.ts";
 import type { Clock, Log } from "../../platform/ports.ts";

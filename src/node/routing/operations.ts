@@ -1,5 +1,5 @@
-// The kinds of client operations that go to a partition's leader: how each runs if that is here, and how it travels if
-// the leader is elsewhere.
+// The operations that the router sends to a partition's leader. Each defines how it runs on a local
+// leader and how it is encoded for a remote one.
 
 import type { PartitionId } from "../../base/ids.ts";
 import { failure, unreadable } from "../failure.ts";
@@ -9,10 +9,10 @@ import type { RequestOutcome } from "../request_outcome.ts";
 import type { ChangesAnswer, Failure, WriteAnswer } from "../api_types.ts";
 import type { ReadKind } from "./reads.ts";
 
-/** How one kind of operation is run here, and how it travels. */
+/** A request that can run locally or be forwarded. */
 export interface Operation<Answer> {
   readonly partition: PartitionId;
-  /** `settle` runs once. */
+  /** Runs the operation on the local leader. `settle` runs once. */
   local(
     partition: DataPartition,
     deadlineMs: number,
@@ -20,11 +20,14 @@ export interface Operation<Answer> {
   ): void;
   encode(): Uint8Array;
   decode(bytes: Uint8Array): Answer | Failure;
-  /** Whether it may be sent again after a sending whose fate is unknown. */
+  /** Whether it is safe to resend after an attempt whose outcome is unknown. */
   readonly repeatable: boolean;
-  /** Others wait for its answer: it is held back neither by locked keys nor for long by a missing leader. */
+  /**
+   * Whether it fails fast, because locks elsewhere wait for it: it does not wait for locked keys,
+   * and only briefly for a leader.
+   */
   readonly isPrompt?: boolean;
-  /** Whether an unknown fate matters to the client (writes), or nothing can have happened (reads). */
+  /** Whether it can have an effect, so that a lost response means an unknown outcome. */
   readonly changes: boolean;
   /**
    * Passes the rejections inside a successful response through `outcome`. Called only after an
@@ -62,7 +65,7 @@ export class WriteOperation implements Operation<WriteAnswer> {
     deadlineMs: number,
     settle: (answer: WriteAnswer | Failure) => void,
   ): void {
-    // A proposal keeps the bytes it was given, so a second attempt needs its own.
+    // A proposal takes ownership of its bytes, so a second attempt needs a copy.
     const envelope = this.#isGiven ? this.envelope.slice() : this.envelope;
     this.#isGiven = true;
     data.write(envelope, deadlineMs, settle);
@@ -81,7 +84,9 @@ export class WriteOperation implements Operation<WriteAnswer> {
   }
 }
 
-/** Changes that travel to the leader together; there each has its own outcome. */
+/**
+ * A batch of independent writes that is forwarded as one request. Each write has its own outcome.
+ */
 export class ChangesOperation implements Operation<ChangesAnswer> {
   readonly changes = true;
 

@@ -1,5 +1,6 @@
-// A data partition's state at one applied index, for backups, on whichever replica is asked. Costs the
-// partition one entry of its log, which brings partition time up to now; other requests don't wait for it.
+// Backup source: freezes a data partition's state at one applied index, on any healthy replica. It
+// costs the partition one log entry, which advances its partition time, and does not block other
+// requests.
 
 import type { LogIndex, NodeId, PartitionId } from "../../base/ids.ts";
 import { Level, READABLE_LEVEL } from "../../base/levels.ts";
@@ -18,15 +19,15 @@ interface FreezeParts {
   readonly clock: Clock;
   readonly router: Router;
   readonly hosted: HostedData | undefined;
-  /** The partition's leader, if that is another node. */
+  /** Client address of the partition's leader, if that is another node. */
   readonly leaderHttp: string | undefined;
-  /** False if this node leads it and its disk is almost full. */
+  /** False if this node leads the partition and its disk is almost full. */
   readonly mayWrite: boolean;
 }
 
 const POLL_MS = 10;
 
-/** The state here, once it holds all that was acknowledged before the call. */
+/** Returns the local state once it includes every write acknowledged before the call. */
 export async function freezePartition(
   parts: FreezeParts,
   partition: PartitionId,
@@ -47,24 +48,26 @@ export async function freezePartition(
     }
     await new Promise<void>((resolve) => clock.setTimer(POLL_MS, resolve));
   }
-  // One synchronous step: no entry is applied between the two.
+  // The index and the state are captured in one synchronous step, so no entry is applied in
+  // between.
   const { appliedIndex } = replica;
   return { ok: true, nodeId, partition, appliedIndex, state: data.store.freeze() };
 }
 
-/** An index by which everything is applied that was acknowledged by now. */
+/** Returns an index that covers every write acknowledged so far. */
 async function presentIndex(
   { router, mayWrite }: FreezeParts,
   partition: PartitionId,
   options: RequestOptions,
 ): Promise<LogIndex | Failure> {
   if (mayWrite) {
-    // Entries carry partition time: without a new one, that of a quiet partition would be old.
+    // Partition time advances only with entries, so an idle partition needs a new one.
     const envelope = encodeEnvelope({ timeMs: 0, command: { kind: "time" } });
     const written = await router.write(partition, envelope, true, options);
     if (written.ok) return written.applied.appliedIndex;
     if (written.code !== "disk-full") {
-      // Its fate does not matter: the entry changes nothing that a client can see.
+      // An unknown outcome does not matter, because the entry changes nothing that a client can
+      // see.
       return failure("no-leader", "none", written.detail);
     }
   }
@@ -73,8 +76,9 @@ async function presentIndex(
 }
 
 /**
- * The state of a partition that has no leader, as this node has it. Also of what its log holds beyond the last commit
- * that it heard of: a majority may have acknowledged that, and can't be asked any more.
+ * Returns the local state of a partition that has no leader, for disaster recovery. It also applies
+ * the log entries beyond the known commit index, because the lost majority may have acknowledged
+ * them.
  */
 export function salvagePartition(
   nodeId: NodeId,

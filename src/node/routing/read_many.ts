@@ -1,5 +1,6 @@
-// Reads keys and ranges of a partition at one index. The leader collects all records in one step; another node fetches
-// them in pieces, one at a time. If the rest is lost on the way, the read begins anew.
+// Chunked transfer of multi-key reads between nodes. The leader collects all records at one applied
+// index and holds them, while the requesting node fetches one piece at a time. If a piece is lost,
+// the read starts again.
 
 import type { NodeId } from "../../base/ids.ts";
 import { TOGETHER_HELD_MAX, TOGETHER_HOLD_MS } from "../../base/limits.ts";
@@ -24,7 +25,7 @@ interface HeldRead {
   timer: TimerHandle;
 }
 
-/** Answers that other nodes have not fetched whole yet; bounded in count, and in time since the last piece. */
+/** Responses that other nodes are still fetching. Their number and their idle time are bounded. */
 export class HeldReads {
   readonly #clock: Clock;
   readonly #nodeId: NodeId;
@@ -40,7 +41,7 @@ export class HeldReads {
     return this.#held.size;
   }
 
-  /** The first piece of an answer; the rest is held. */
+  /** Returns the first piece of a response, and holds the rest. */
   begin(answer: ManyReadAnswer): Uint8Array {
     const { records, ranges, release = () => {}, ...header } = answer;
     const items = [...records, ...ranges.flat()];
@@ -64,7 +65,7 @@ export class HeldReads {
     return encodePiece({ ...header, ...counts, rest }, items.slice(0, length));
   }
 
-  /** The piece that follows the first `received` items. */
+  /** Returns the piece that follows the first `received` items. */
   next(read: number, received: number): Uint8Array {
     const held = this.#held.get(read);
     if (held === undefined) {
@@ -88,7 +89,10 @@ export class HeldReads {
   }
 }
 
-/** Asks with `begin` and fetches the rest; begins anew until `deadlineMs`. `inPlace` as in the query. */
+/**
+ * Starts a read with `begin` and fetches its remaining pieces, restarting it on a loss until
+ * `deadlineMs`. `inPlace` is the query's option of that name.
+ */
 export async function readWhole(
   clock: Clock,
   transport: Transport,
@@ -106,7 +110,7 @@ export async function readWhole(
   }
 }
 
-/** All items of an answer; undefined if the rest is lost. */
+/** Fetches all items of a response. Returns undefined if a piece is lost. */
 async function pulled(
   clock: Clock,
   transport: Transport,

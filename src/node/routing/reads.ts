@@ -1,5 +1,6 @@
-// The kinds of reads that go to a partition's leader: how each runs there, and how it travels if the leader is
-// elsewhere. One more is a row here, its number in forward.ts, and its line in peer_requests.ts.
+// The kinds of reads that a partition's leader serves, each with its local execution and its wire
+// encoding. To add one, define it here, number it in `forward.ts`, and add its handler to
+// `peer_requests.ts` and its schema to `wire_types.ts`.
 
 import type { BytesReader } from "../../base/codec.ts";
 import type { PartitionId } from "../../base/ids.ts";
@@ -44,7 +45,7 @@ import {
 import type { HeldReads } from "./read_many.ts";
 
 export interface ReadKind<Query, Answer> {
-  /** `settle` runs once. */
+  /** Runs the read on the local leader. `settle` runs once. */
   run(
     data: DataPartition,
     query: Query,
@@ -52,10 +53,10 @@ export interface ReadKind<Query, Answer> {
     settle: (answer: Answer | Failure) => void,
   ): void;
   encode(partition: PartitionId, query: Query): Uint8Array;
-  /** What follows kind and partition. Throws CodecError. */
+  /** Decodes the body that follows the kind and the partition. Throws `CodecError`. */
   readQuery(reader: BytesReader): Query;
   encodeAnswer(answer: Answer | Failure, held: HeldReads): Uint8Array;
-  /** Throws CodecError. */
+  /** Decodes the response. Throws `CodecError`. */
   decode(bytes: Uint8Array, query: Query): Answer | Failure;
 }
 
@@ -83,7 +84,7 @@ export const PAGE: ReadKind<PageQuery, PageAnswer> = {
   decode: decodePageAnswer,
 };
 
-/** Whole if the leader is here; else the first piece. */
+/** Multi-key read. A local leader returns the complete result, and a remote one the first piece. */
 export const TOGETHER: ReadKind<ManyReadQuery, ManyReadPiece | ManyReadAnswer> = {
   run: (data, query, deadlineMs, settle) => data.together(query, deadlineMs, settle),
   encode: encodeManyReadRequest,
@@ -93,7 +94,7 @@ export const TOGETHER: ReadKind<ManyReadQuery, ManyReadPiece | ManyReadAnswer> =
   decode: (bytes, { inPlace }) => decodePiece(bytes, inPlace),
 };
 
-/** Whether keys hold what they held at an earlier index. */
+/** Validates that keys have not changed since an earlier index. */
 export const UNCHANGED: ReadKind<SeenKeys, UnchangedAnswer> = {
   run: (data, seen, deadlineMs, settle) => data.unchanged(seen, deadlineMs, settle),
   encode: encodeUnchangedRequest,
@@ -102,7 +103,7 @@ export const UNCHANGED: ReadKind<SeenKeys, UnchangedAnswer> = {
   decode: decodePlainAnswer,
 };
 
-/** One of two looks for a moment of all partitions. */
+/** One round of the consistent-cut protocol. */
 export const MOMENT: ReadKind<MomentLook, MomentView> = {
   run: (data, look, deadlineMs, settle) => data.look(look, deadlineMs, settle),
   encode: encodeMomentRequest,

@@ -1,4 +1,4 @@
-// Whether a replica of this node is fresh enough to answer a stale read.
+// Decides whether a local replica is fresh enough to serve a stale read.
 
 import type { PartitionId, ReplicaId } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
@@ -15,7 +15,7 @@ interface Tracked {
 export class StaleReads {
   readonly #clock: Clock;
   readonly #looks: LeaderLooks;
-  /** The replicas of partitions that were read with a bound. */
+  /** Staleness trackers of the partitions that were read with a staleness bound. */
   readonly #tracked = new Map<PartitionId, Tracked>();
 
   constructor(clock: Clock, looks: LeaderLooks) {
@@ -23,7 +23,7 @@ export class StaleReads {
     this.#looks = looks;
   }
 
-  /** How old an answer of `hosted` would be now; undefined if it is not within `bounds`. */
+  /** Returns the replica's current staleness, or undefined if it does not satisfy `bounds`. */
   within(hosted: HostedData, bounds: StaleBounds): Staleness | undefined {
     const { replica } = hosted;
     if (!replica.serving || !replica.admitted) return undefined;
@@ -43,7 +43,8 @@ export class StaleReads {
   #freshnessOf({ partition, replica }: HostedData): Freshness {
     const known = this.#tracked.get(partition);
     if (known?.replicaId === replica.id) return known.freshness;
-    // A new replica begins anew: it may lack what the previous one had applied.
+    // A new replica needs a new tracker, because it may lack entries that its predecessor had
+    // applied.
     const freshness = new Freshness({
       clock: this.#clock,
       replica,
@@ -53,7 +54,7 @@ export class StaleReads {
     return freshness;
   }
 
-  /** Call at every tick. */
+  /** Advances all trackers. Call on every tick. */
   tick(): void {
     for (const { freshness } of this.#tracked.values()) freshness.tick();
   }

@@ -1,6 +1,13 @@
-// Reads keys of any partitions as of one moment (RULES 62). The first look reads all records, the second asks each
-// partition whether its keys still hold them. If they do, all records were there together when the first look ended.
-// Owns which looks prove that; it writes nothing.
+// Linearizable multi-partition reads without locks, using optimistic validation (invariant:
+// validated-multi-partition-read).
+//
+// 1. Read: fetch the keys from each partition, after a ReadIndex.
+// 2. Validate: once every read has returned, check on each partition, after a second ReadIndex,
+//    that none of the keys has changed or is write-locked.
+//
+// If validation succeeds everywhere, all values were current at the end of step 1, which is the
+// linearization point. Otherwise the partitions that changed are read again. After `CHANGES_MAX`
+// failed rounds, the caller falls back to a locking transaction.
 
 import type { PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
@@ -17,13 +24,13 @@ export interface LookParts {
   readonly service: Pick<KvService, "partitionOf" | "levelOf" | "readMany" | "unchanged">;
 }
 
-/** Times that a read begins anew because keys have changed. */
+/** Maximum number of read-and-validate rounds. */
 const CHANGES_MAX = 3;
 
-/** The keys of one partition, and what they held at the last look. */
+/** The keys requested from one partition, and the last result of reading them. */
 interface View {
   readonly partition: PartitionId;
-  /** By key: its places in what was asked for. */
+  /** For each key, its positions in the request. */
   readonly places: Map<Key, number[]>;
   seen: ManyReadAnswer | undefined;
 }
@@ -44,14 +51,17 @@ function viewsOf({ service }: LookParts, keys: readonly Key[]): View[] {
   return [...views.values()].sort((a, b) => a.partition - b.partition);
 }
 
-/** Undefined: the keys kept changing. Never rejects. */
+/** Reads the keys atomically. Returns undefined if validation kept failing. Never rejects. */
 export async function twoLooks(
   parts: LookParts,
   keys: readonly Key[],
   options: RequestOptions,
 ): Promise<SnapshotAnswer | Failure | undefined> {
   const deadlineMs = parts.clock.monotonicMs() + options.timeoutMs;
-  /** No one node leads all partitions: requests go on to the others whatever the client wants. */
+  /**
+   * Returns the options for the next step. It always forwards, because the partitions can have
+   * different leaders.
+   */
   const rest = (): RequestOptions => ({
     forward: "forward",
     timeoutMs: Math.max(1, deadlineMs - parts.clock.monotonicMs()),
@@ -70,7 +80,7 @@ export async function twoLooks(
     );
     for (const [i, answer] of answers.entries()) {
       if (!answer.ok) return answer;
-      // What has not changed is not read again: the next second look asks about the same moment.
+      // Unchanged partitions are not read again, but the next round validates them again.
       if (!answer.unchanged) views[i].seen = undefined;
     }
     if (views.every(({ seen }) => seen !== undefined)) return snapshotOf(views, keys.length);
@@ -78,7 +88,7 @@ export async function twoLooks(
   return undefined;
 }
 
-/** Reads what was not read yet, or has changed since. */
+/** Reads the partitions that have not been read yet or have changed since. */
 async function firstLook(
   { service }: LookParts,
   views: readonly View[],
@@ -86,7 +96,8 @@ async function firstLook(
 ): Promise<Failure | undefined> {
   const read = async (view: View, sizeBytesMax: number) => {
     const query = { keys: [...view.places.keys()], ranges: [], sizeBytesMax };
-    // One partition is read as ever: its leader may be of an older program, which knows no bound.
+    // A single-partition read sends no size limit, because its leader may run a version that does
+    // not support one.
     const bound = views.length === 1 ? { keys: query.keys, ranges: [] } : query;
     const answer = await service.readMany(view.partition, bound, rest());
     if (answer.ok) view.seen = answer;
@@ -98,7 +109,7 @@ async function firstLook(
   for (const [i, answer] of answers.entries()) {
     if (answer.ok) continue;
     if (answer.code !== "read-too-large" || views.length === 1) return answer;
-    // More than its share: it may have what the others have left.
+    // The partition exceeded its share of the size limit, so give it what the others left unused.
     const again = await read(unseen[i], READ_SIZE_BYTES_MAX - sizeOf(views));
     if (!again.ok) return again;
   }

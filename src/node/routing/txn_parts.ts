@@ -1,5 +1,5 @@
 // Splits a cross-partition transaction into one part per partition, and divides its size limits
-// among the parts (RULES 63). Pure.
+// among the parts (invariant: transaction-limits).
 
 import { assert } from "../../base/assert.ts";
 import type { PartitionId } from "../../base/ids.ts";
@@ -78,8 +78,9 @@ export function allot(needs: readonly TxnUsage[], whole: TxnLimits): TxnUsage[] 
 }
 
 /**
- * Reduces the needs by as many bytes of documents as the response has no room for, starting with
- * the last part. A document never makes a transaction fail: its record is returned without it.
+ * Reduces the needs by the bytes of large collections' JSON values that exceed the response limit,
+ * starting with the last part. Such a value never makes a transaction fail: its record is returned
+ * without it.
  */
 export function withoutExcessDocuments(needs: readonly TxnUsage[], whole: TxnLimits): TxnUsage[] {
   const neededBytes = needs.reduce((sum, need) => sum + need.answerSizeBytes, 0);

@@ -1,6 +1,6 @@
-// A partition's events, from this node's own replica if it has a whole one, else from any node with a replica, which is
-// asked to wait for the next. A position means the same on all replicas, so no event is lost or doubled when the source
-// changes.
+// Reads a partition's watch events from the local replica if it is a serving voter, and otherwise
+// by long-polling another node's replica. Positions are the same on all replicas, so switching the
+// source neither loses nor duplicates events.
 
 import type { PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
@@ -16,11 +16,11 @@ import type { NodeParts } from "./node_parts.ts";
 
 type WatchSourceParts = Pick<NodeParts, "clock" | "hosting" | "leaders" | "topology" | "transport">;
 
-/** How long another node is asked to wait for the first event. */
+/** Duration of a long poll to another node. */
 const REMOTE_WAIT_MS = 10_000;
-/** For its answer, after that wait. */
+/** Extra time allowed for the response to a long poll. */
 const REMOTE_GRACE_MS = 2_000;
-/** Between two attempts while no replica can be reached. */
+/** Delay between attempts while no replica is reachable. */
 const RETRY_MS = 200;
 
 const GONE: Failure = failure(
@@ -34,7 +34,9 @@ const NO_REPLICA: Failure = failure(
   "no replica of the partition can be reached",
 );
 
-/** Events after a position, from one replica. Owns a wait in that replica's hub. */
+/**
+ * A read of events from the local replica, which waits in the replica's hub if there are none yet.
+ */
 export class LocalEvents implements PendingEvents {
   readonly result: Promise<EventsAnswer | Failure>;
   readonly #hosted: HostedData;
@@ -66,11 +68,13 @@ export class LocalEvents implements PendingEvents {
   #wait(): void {
     this.#waiter = {
       filter: this.#query.filter,
-      // Runs while an entry is applied: reads after all entries of this turn are applied.
+      // This runs while an entry is being applied, so the read is deferred until the current batch
+      // is done.
       wake: (from) => {
         this.#waiter = undefined;
         const { position } = this.#query;
-        // After a change of source, this replica may still apply changes that its watcher has seen elsewhere.
+        // After a switch of source, this replica may still be applying changes that the watcher has
+        // already seen.
         const isNew = from !== undefined && isBehind(from, position);
         Promise.resolve().then(() => this.#read(isNew ? from : position, from !== undefined));
       },
@@ -89,14 +93,17 @@ export class LocalEvents implements PendingEvents {
     });
   }
 
-  /** How far the history holds no wanted change: one would have ended the wait. */
+  /**
+   * Returns the position up to which there is no matching change, since one would have ended the
+   * wait.
+   */
   seen(): WatchPosition | undefined {
     if (this.#waiter === undefined) return undefined;
     const head = this.#hosted.data.hub.head();
     return head.revision > this.#query.position.revision ? head : undefined;
   }
 
-  /** Ends the wait without events, and tells how far it has seen. */
+  /** Ends the wait with an empty result that carries the position reached. */
   nudge(): void {
     if (this.#waiter === undefined) return;
     const position = this.seen() ?? this.#query.position;
@@ -111,7 +118,7 @@ export class LocalEvents implements PendingEvents {
   }
 }
 
-/** Events from another node. A wait there ends by itself. */
+/** A long poll of another node's replica. It cannot be cancelled, and times out there. */
 class RemoteEvents implements PendingEvents {
   readonly result: Promise<EventsAnswer | Failure>;
 
@@ -145,12 +152,15 @@ class RemoteEvents implements PendingEvents {
   cancel(): void {}
 }
 
-/** Whether a replica is a voter that serves: one that is still being built would hold its watchers back. */
+/**
+ * Returns whether a replica is a serving voter. One that is still catching up would delay its
+ * watchers.
+ */
 export function isWhole({ replica }: HostedData): boolean {
   return replica.serving && replica.configuration.confState.voters.includes(replica.id);
 }
 
-/** Events of `partition` after a position; `waits`: for the first one, if there is none yet. */
+/** Returns the partition's events after a position. With `waits`, it waits for at least one. */
 export function eventsFrom(
   parts: WatchSourceParts,
   partition: PartitionId,
@@ -166,7 +176,7 @@ export function eventsFrom(
   return pending;
 }
 
-/** Events for another node; waits for the first one for `waitMs` at most. */
+/** Serves another node's long poll, waiting at most `waitMs` for the first event. */
 export async function eventsForPeer(
   hosted: HostedData,
   query: EventQuery,

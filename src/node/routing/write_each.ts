@@ -1,4 +1,5 @@
-// Sends independent changes to their partitions, those of one together. Owns which of them share their fate on the way.
+// Batches independent writes by partition and sends each batch to its leader. It falls back to
+// individual writes when a batch cannot be sent or some of its writes need a retry.
 
 import { CodecError } from "../../base/codec.ts";
 import type { PartitionId } from "../../base/ids.ts";
@@ -13,21 +14,24 @@ export interface WriteEachParts {
   readonly clock: Clock;
   readonly service: Pick<KvService, "partitionOf" | "levelOf" | "write">;
   readonly router: Pick<Router, "writeMany">;
-  /** A change's command as it goes into the log. */
+  /** Returns the command as it is written to the log, that is, compressed if appropriate. */
   pack(command: Change["command"]): Change["command"];
-  /** Why nothing may be sent to a partition's leader now. */
+  /** Returns why nothing can be sent to the partition's leader now, if there is a reason. */
   refusal(partition: PartitionId): Failure | undefined;
 }
 
-/** Changes that go to one partition together, by their places in what was asked for. */
+/** The writes that go to one partition together, as indexes into the request. */
 interface Group {
   readonly partition: PartitionId;
-  /** Each carries a key or a session: all may go again when their fate is unknown, or none (RULES 15). */
+  /**
+   * Whether the writes are idempotent. A batch is resent entirely or not at all, so the two kinds
+   * are never mixed (invariant: forward-at-most-once).
+   */
   readonly isRepeatable: boolean;
   readonly places: number[];
 }
 
-/** Answers each change by its place. Never rejects. */
+/** Implements `KvService.writeEach`. Returns the results in request order, and never rejects. */
 export async function writeEach(
   parts: WriteEachParts,
   changes: readonly Change[],
@@ -77,7 +81,7 @@ async function writeGroup(
     const { command, idempotency } = changes[place];
     answers[place] = await parts.service.write(command, idempotency, { ...options, timeoutMs });
   };
-  // Below this level a leader elsewhere may be of a program that takes no changes together.
+  // Below this level, a remote leader may run a version that does not support batches.
   const mayGoTogether = parts.service.levelOf(partition) >= Level.ClusterMarks;
   const answer = mayGoTogether && places.length > 1
     ? await writeTogether(
@@ -95,7 +99,7 @@ async function writeGroup(
     const timeoutMs = Math.max(1, deadlineMs - parts.clock.monotonicMs());
     const rest = { ...options, timeoutMs };
     const { keys } = answer;
-    // Changes of one key stay in their order.
+    // Writes to the same key stay in order.
     const byKey = Map.groupBy(places, (place) => {
       const { key } = changes[place].command;
       return keys.includes(key) ? key : undefined;
@@ -112,14 +116,18 @@ async function writeGroup(
     const isRefused = answer.ok && !own.ok && (own.code === "not-leader" || own.code === "busy");
     if (isRefused) refused.push(place);
   }
-  // The leader has changed after some of them entered its log: the others had no effect, and look for the next one.
+  // Some writes were rejected, for example because the leader changed mid-batch. They had no
+  // effect, so retry them individually.
   const leftMs = deadlineMs - parts.clock.monotonicMs();
   if (options.forward === "forward" && leftMs > 0) {
     await Promise.all(refused.map((place) => writeAlone(place, leftMs)));
   }
 }
 
-/** Undefined if one of them keeps the others from being sent: then each has to go by itself. */
+/**
+ * Sends a batch. Returns undefined if one write may be blocking the others, which must then be sent
+ * individually.
+ */
 async function writeTogether(
   { router, pack }: WriteEachParts,
   changes: readonly Change[],
@@ -137,6 +145,6 @@ async function writeTogether(
     throw cause;
   }
   const answer = await router.writeMany(partition, encoded, places.length, isRepeatable, options);
-  // Deletes go on while memory is full.
+  // Deletes in the batch can still succeed while memory is full.
   return !answer.ok && answer.code === "memory-full" ? undefined : answer;
 }

@@ -8,29 +8,31 @@ import { runBounded } from "./test/bounded_process.ts";
 import { endWithParent } from "./test/lifetime.ts";
 import { childrenMs } from "./test/processor_time.ts";
 import { describeFile, summarize } from "./test/report.ts";
-import { type FileResult, runCheck, runTestFile, runTogether } from "./test/run_file.ts";
+import { type FileResult, runTestFile, runTogether } from "./test/run_file.ts";
 import { SECOND_RUNS_MAX, withSecondRuns, worthSecondRun } from "./test/second_run.ts";
+import { isSelected, type Selection } from "./test/selection.ts";
 import { findTestFiles, QUICK_TIMEOUT_MS, type TestFile } from "./test/suites.ts";
 
 const HELP = `Usage: deno task test [options] [FILTER…]
 
-Runs every *_test.ts below test, checker, src and chaos whose path contains one of the filters
-(all without one), and a type check of the source where there is no filter.
+Runs the *_test.ts files under test, checker, src and chaos. By default it runs the short suite,
+which needs nothing but Node. With filters it runs every file whose path contains one of them.
 
-  --gate        only what belongs to \`deno task ok\`: the fast tests
-  --jobs N      files at a time that compute; one that waits for processes runs beside them   [2]
+  --long        run only the files that the short suite leaves out (deno task test:long)
+  --all         run both suites
+  --gate        run only the fast tests of deno task ok
+  --jobs N      number of CPU-bound files that run concurrently   [2]
   --list        print the files that would run
   --help
 
-Up to ${SECOND_RUNS_MAX} failed files that are not part of the gate are run again, and named as flaky if they pass then.
+Up to ${SECOND_RUNS_MAX} failed files outside the gate are retried, and reported as flaky if they then pass.
 PONTOON_TEST_REQUIRE=1 turns a test that is skipped for lack of a program into a failure.
-PONTOON_TEST_SEED=N fixes the seed of every random test; without it each run draws new ones.
-Exit codes: 0 all passed, 1 something failed, 64 usage. Outputs are kept in out/test.`;
+PONTOON_TEST_SEED=N fixes the seed of every random test; without it each run draws new seeds.
+Exit codes: 0 all passed, 1 a test failed, 64 usage. Logs are saved in out/test.`;
 
 const EXIT_USAGE = 64;
-const CHECK_TIMEOUT_MS = 180_000;
 /** Time limit of the whole run. Files that have not started by then count as failed. */
-const RUN_TIMEOUT_MS = 45 * 60_000;
+const RUN_TIMEOUT_MS = 70 * 60_000;
 const BUILD_TIMEOUT_MS = 60_000;
 const STILL_RUNNING_MS = 30_000;
 /**
@@ -41,7 +43,7 @@ const FILES_TOGETHER_MAX = { fast: 16, slow: 6 };
 const TOGETHER_TIMEOUT_MS = 400_000;
 
 interface Options {
-  readonly gate: boolean;
+  readonly selection: Selection;
   readonly list: boolean;
   readonly jobs: number;
   readonly filters: readonly string[];
@@ -63,6 +65,8 @@ function readOptions(args: string[]): Options | undefined {
     allowPositionals: true,
     options: {
       gate: { type: "boolean", default: false },
+      long: { type: "boolean", default: false },
+      all: { type: "boolean", default: false },
       list: { type: "boolean", default: false },
       jobs: { type: "string", default: "2" },
       help: { type: "boolean", short: "h", default: false },
@@ -73,12 +77,15 @@ function readOptions(args: string[]): Options | undefined {
   if (!Number.isInteger(jobs) || jobs < 1 || jobs > 64) {
     throw new Error(`--jobs must be an integer from 1 to 64: got ${values.jobs}`);
   }
-  return { gate: values.gate, list: values.list, jobs, filters: positionals };
+  const chosen = (["gate", "long", "all"] as const).filter((name) => values[name]);
+  if (chosen.length > 1) throw new Error(`Cannot combine --${chosen.join(" and --")}`);
+  const selection = chosen.at(0) ?? (positionals.length > 0 ? "all" : "short");
+  return { selection, list: values.list, jobs, filters: positionals };
 }
 
 function selectFiles(root: URL, options: Options): TestFile[] {
   return findTestFiles(root).filter((file) =>
-    (!options.gate || file.suite.gate) &&
+    isSelected(file, options.selection) &&
     (options.filters.length === 0 || options.filters.some((filter) => file.path.includes(filter)))
   );
 }
@@ -123,14 +130,6 @@ function planFiles(
   const place = new Map(files.map(({ path }, i) => [path, i]));
   planned.sort((a, b) => place.get(a.paths[0])! - place.get(b.paths[0])!);
   return planned;
-}
-
-function typeCheck(root: URL): Job {
-  const name = "type check";
-  const run = async () => [
-    await runCheck(name, ["task", "types"], { root, timeoutMs: CHECK_TIMEOUT_MS }),
-  ];
-  return { name, alone: false, paths: [name], run };
 }
 
 /** Bundles the node's entry points once for all tests. If that fails, tests start from source. */
@@ -220,7 +219,6 @@ async function main(args: string[]): Promise<number> {
   const endsAtMs = beganMs + RUN_TIMEOUT_MS;
   const places = { root, outDir, jobs: options.jobs };
   const jobs = planFiles(files, places, true);
-  if (options.filters.length === 0) jobs.unshift(typeCheck(root));
   let results = await runAll(jobs, options.jobs, endsAtMs);
   // Files outside the gate can time out on an overloaded machine, so a few are retried.
   const paths = worthSecondRun(

@@ -147,19 +147,3 @@ export async function runTogether(
   for (const path of paths) again.push(await runTestFile(path, options));
   return again;
 }
-
-/** Runs `deno` with a whole-repository check, counted as one test. */
-export async function runCheck(
-  name: string,
-  args: string[],
-  options: { root: URL; timeoutMs: number },
-): Promise<FileResult> {
-  const ended = await runBounded(Deno.execPath(), {
-    args,
-    cwd: options.root,
-    env: { NO_COLOR: "1" },
-    timeoutMs: options.timeoutMs,
-  });
-  const outcome = ended.code === 0 ? "passed" : "failed";
-  return judge(name, [{ name, path: name, outcome, durationMs: ended.durationMs }], ended, false);
-}

@@ -60,7 +60,7 @@ Deno.test(".ci/run installs every package that tests may need", () => {
 
 Deno.test(".ci/run and the README give the same test command", () => {
   const read = (path: string) => Deno.readTextFileSync(new URL(`../../${path}`, import.meta.url));
-  const command = /^exec (npx .*)$/m.exec(read(".ci/run"))?.[1];
+  const command = /^(npx .*) \|\| status=1$/m.exec(read(".ci/run"))?.[1];
   assert(command !== undefined);
   assert(read("README.md").includes(`\n${command}\n`));
 });

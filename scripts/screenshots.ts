@@ -1,10 +1,10 @@
 // `deno task screenshots`: recreates the pictures in docs/images from a real cluster under load and
 // a real chaos run. Needs `chromium` on the PATH, or its path in PONTOON_CHROMIUM.
 
-import { existsSync } from "node:fs";
-import { delimiter, join } from "node:path";
+import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { type Browser, chromium, type Page } from "playwright-core";
+import { findProgram } from "./support/find_program.ts";
 import { connect } from "../src/client/mod.ts";
 import { Cluster } from "./cluster/cluster.ts";
 import { parseOptions } from "./cluster/options.ts";
@@ -26,9 +26,7 @@ const LOAD_KEYS = 5000;
 const LOAD_PAUSE_MS = 20;
 
 function findChromium(): string {
-  const folders = (Deno.env.get("PATH") ?? "").split(delimiter);
-  const path = Deno.env.get("PONTOON_CHROMIUM") ??
-    folders.map((folder) => join(folder, "chromium")).find((path) => existsSync(path));
+  const path = Deno.env.get("PONTOON_CHROMIUM") ?? findProgram("chromium");
   if (path !== undefined) return path;
   throw new Error("Cannot find chromium: install it, or set PONTOON_CHROMIUM to its path");
 }

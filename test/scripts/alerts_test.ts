@@ -2,7 +2,8 @@
 // none fires in a healthy cluster. `test/http/metrics_test.ts` checks that their metrics exist.
 
 import { assertEquals } from "@std/assert";
-import { findProgram, lacks } from "../support/needs.ts";
+import { findProgram } from "../../scripts/support/find_program.ts";
+import { lacks } from "../support/needs.ts";
 
 const RULES = decodeURIComponent(
   new URL("../../scripts/grafana/alerts.yaml", import.meta.url).pathname,

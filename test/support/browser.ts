@@ -2,7 +2,8 @@
 // most tests.
 
 import { type Browser, type BrowserContextOptions, chromium, type Page } from "playwright-core";
-import { findProgram, lacks } from "./needs.ts";
+import { findProgram } from "../../scripts/support/find_program.ts";
+import { lacks } from "./needs.ts";
 
 /** Options for browser tests. The sanitizers are off because Playwright closes its pipes late. */
 export const browserTest = {

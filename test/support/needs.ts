@@ -1,6 +1,9 @@
 // Detects optional programs and data that some tests need. A missing one is printed in the form
 // that the test runner counts as a skip. With PONTOON_TEST_REQUIRE=1 it is a failure.
 
+import { existsSync } from "node:fs";
+import { findProgram } from "../../scripts/support/find_program.ts";
+
 const ROOT = new URL("../../", import.meta.url);
 
 /** The executable and the Debian package of each optional program. */
@@ -36,31 +39,6 @@ export const APT_PACKAGES: readonly string[] = [...Object.values(PROGRAMS), REDI
 ) => apt)
   .filter((apt) => apt !== PROGRAMS.node.apt).sort();
 
-/** Folders in which Debian installs programs that are not on an ordinary user's PATH. */
-const SYSTEM_FOLDERS = ["/usr/sbin", "/sbin", ...postgresFolders()];
-
-/** Returns the `bin` folder of each installed PostgreSQL version. */
-function postgresFolders(): string[] {
-  const all = "/usr/lib/postgresql";
-  return isThere(all) ? [...Deno.readDirSync(all)].map(({ name }) => `${all}/${name}/bin`) : [];
-}
-
-function isThere(path: string): boolean {
-  try {
-    Deno.statSync(path);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
-/** Returns the full path of a program, or undefined if it is not installed. */
-export function findProgram(name: string): string | undefined {
-  const folders = (Deno.env.get("PATH") ?? "").split(":").concat(SYSTEM_FOLDERS);
-  return folders.filter((folder) => folder !== "").map((folder) => `${folder}/${name}`)
-    .find(isThere);
-}
-
 /**
  * Returns the folder of conformance data, without a trailing slash: PONTOON_SHARED or `../shared`.
  */
@@ -71,10 +49,12 @@ export function sharedDir(): string {
 
 function reasonOf(need: Need): string | undefined {
   if (need === "../shared") {
-    return isThere(sharedDir()) ? undefined : "needs ../shared (or its path in PONTOON_SHARED)";
+    return existsSync(sharedDir()) ? undefined : "needs ../shared (or its path in PONTOON_SHARED)";
   }
   if (need === "redis-py") {
-    return isThere(REDIS_PY.path) ? undefined : `needs redis-py (apt-get install ${REDIS_PY.apt})`;
+    return existsSync(REDIS_PY.path)
+      ? undefined
+      : `needs redis-py (apt-get install ${REDIS_PY.apt})`;
   }
   const { program, apt } = PROGRAMS[need];
   return findProgram(program) === undefined

@@ -1,7 +1,8 @@
 // Tests of the detection of optional programs, and of the CI script that installs them.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { APT_PACKAGES, findProgram, lacks, sharedDir } from "./needs.ts";
+import { findProgram } from "../../scripts/support/find_program.ts";
+import { APT_PACKAGES, lacks, sharedDir } from "./needs.ts";
 
 /** Runs `body` with the given environment variables, and returns what it printed. */
 function printed(variables: Record<string, string>, body: () => void): string[] {

@@ -1,6 +1,6 @@
 // Helpers for the external programs that benchmarks require or run in the background.
 
-import { findProgram } from "../../../test/support/needs.ts";
+import { findProgram } from "../../support/find_program.ts";
 
 export function hasPrograms(...names: string[]): boolean {
   return names.every((name) => findProgram(name) !== undefined);

@@ -4,7 +4,8 @@
 import { assertEquals } from "@std/assert";
 import { buildClient } from "../../../scripts/build_client.ts";
 import { TestCluster } from "../../support/cluster.ts";
-import { findProgram, lacks } from "../../support/needs.ts";
+import { findProgram } from "../../../scripts/support/find_program.ts";
+import { lacks } from "../../support/needs.ts";
 
 const PROGRAM = `
 import { connect, keyBytes, PontoonError } from "pontoon-client";

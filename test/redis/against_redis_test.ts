@@ -1,4 +1,5 @@
-// The door and a real Redis are sent the same random commands, and must answer the same, errors word by word.
+// Differential tests against a real Redis server. The Redis frontend and the server receive the
+// same commands and must return the same replies, including the exact error text.
 
 import { assertEquals } from "@std/assert";
 import { freePorts } from "../../scripts/support/ports.ts";
@@ -18,11 +19,11 @@ const AT_ONCE = 100;
 const WIDE_NUMBERS = [
   ...["2^31 - 1", "2^31", "-2^31", "-2^31 - 1", "-1", "2^32 + 2", "-2^32 - 2", "1700000000000.9"],
   ...["'1700000000000'", "2^53", "-2^63"],
-  // C leaves the conversion of these undefined, and other processors give other results.
+  // C leaves the integer conversion of these values undefined, and it differs between CPUs.
   ...Deno.build.arch === "x86_64" ? ["2^63", "2^63 + 2^40", "2^64", "1/0", "-1/0"] : [],
 ];
 
-/** Each gets two keys and two values. */
+/** Lua scripts to compare. Each script runs with two keys and two arguments. */
 const SCRIPTS = [
   "redis.call('set', KEYS[1], 'abc') return redis.call('get', KEYS[1])",
   "return {KEYS, ARGV, #ARGV[2]}",
@@ -230,7 +231,10 @@ const SCRIPTS = [
   "redis.call('set', 'x', 1, 'px', 100000) return redis.call('pttl', 'x') > 99000 and 'long'",
 ];
 
-/** How many pieces of a stream's tree are empty depends on all that was ever done to it. */
+/**
+ * Reports whether an XINFO field describes Redis's radix tree, whose size depends on the stream's
+ * history and is not compared.
+ */
 function isOfTree(name: unknown): boolean {
   return typeof name === "string" && name.startsWith("radix-tree-");
 }
@@ -241,14 +245,14 @@ function plain(reply: Received): unknown {
     return [...reply].map(([key, value]) => [plain(key), isOfTree(key) ? 0 : plain(value)]);
   }
   if (reply instanceof Set) return [...reply].map(plain);
-  // The door's clock stands still.
+  // Timestamps are masked because the fake node's clock does not advance.
   if (typeof reply === "number" && reply > 1e12) return 0;
   return Array.isArray(reply)
     ? reply.map((one, i) => isOfTree(reply[i - 1]) ? 0 : plain(one))
     : reply;
 }
 
-/** What has no order is put into one. */
+/** Sorts a reply recursively, for commands whose order is unspecified. */
 function ordered(reply: unknown): unknown {
   if (!Array.isArray(reply)) return reply;
   return reply.map((one) => JSON.stringify(ordered(one))).sort();
@@ -264,7 +268,7 @@ async function listening(port: number): Promise<TestClient> {
   }
 }
 
-/** The door and a real Redis, spoken to alike. */
+/** Starts the frontend and a real Redis server, and passes a client of each to `compare`. */
 async function besideRedis(
   resp: number,
   documentSizeBytesMax: number | undefined,

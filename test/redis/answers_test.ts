@@ -1,4 +1,4 @@
-// Long answers: made in pieces, as fast as the client takes them.
+// Tests backpressure on large replies, which are produced in chunks as fast as the client reads.
 
 import { assert, assertEquals } from "@std/assert";
 import type { Connection } from "../../src/platform/ports.ts";
@@ -8,7 +8,7 @@ import { MemoryNetwork } from "./memory_network.ts";
 
 const LONG = 200_000;
 
-/** Ways to ask for as much. */
+/** Pipelines that each request 400 large values. */
 const PIPELINES: Readonly<Record<string, (string | number)[][]>> = {
   "GET": Array.from({ length: 400 }, (_, i) => ["GET", `long${i % 20}`]),
   "GET beside structures": [

@@ -1,4 +1,4 @@
-// Commands on bits, where Redis' answers are not what one would guess.
+// Tests edge cases and limits of the bitmap commands.
 
 import { assertEquals } from "@std/assert";
 import { replies } from "./client.ts";

@@ -1,4 +1,4 @@
-// The limits on the reply and on the work of one request.
+// Tests the per-request limits on reply size and CPU work.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { DenoClock } from "../../src/platform/deno/mod.ts";
@@ -157,7 +157,7 @@ Deno.test("XREADGROUP delivers a long backlog in bounded parts and loses nothing
   assertEquals((await client.call("XPENDING", "stream", "group") as unknown[])[0], 6000);
 });
 
-/** A clock by which every step is long, and that counts the turns that work yields. */
+/** Clock that advances 1 ms on every read and counts yields to the event loop. */
 class SlowClock extends DenoClock {
   nowMs = 0;
   turns = 0;

@@ -1,11 +1,11 @@
-// Publish and subscribe, at one node and between two.
+// Tests pub/sub on one node and across two nodes.
 
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ServerError } from "../../src/redis/protocol/reply_parser.ts";
 import type { TestClient } from "./client.ts";
 import { TestDoor } from "./harness.ts";
 
-/** Two nodes' ends, each of which hears what the other sends. */
+/** Returns two connected broadcast endpoints, one per node. */
 function joined() {
   const ends = [0, 1].map(() => ({
     listeners: [] as ((message: Uint8Array) => unknown)[],
@@ -23,7 +23,7 @@ function joined() {
   return ends;
 }
 
-/** What the client is told by the time an answer comes back. */
+/** Returns and clears the push messages that the client receives before the reply to a PING. */
 async function told(client: TestClient): Promise<unknown> {
   await client.call("PING");
   return client.pushes.splice(0);
@@ -80,7 +80,7 @@ Deno.test("counts and names are those of all nodes", async () => {
   assertEquals(await asking.call("PUBSUB", "SHARDNUMSUB", "room"), ["room", 1]);
   assertEquals(await asking.call("PUBSUB", "SHARDCHANNELS"), ["room"]);
   assertEquals(await asking.call("PUBLISH", "room", "x"), 5);
-  // A script can't wait for the other nodes.
+  // A script cannot wait for the other nodes.
   assertEquals(await asking.call("EVAL", "return redis.call('publish', 'room', 'y')", 0), 5);
 });
 

@@ -1,4 +1,5 @@
-// The smallest client of the door, over any connection: what it sends and what it reads is what is on the wire.
+// Minimal RESP client for tests. It works over any connection and never retries or rewrites
+// requests.
 
 import { bytesFromLatin1, latin1FromBytes, utf8Bytes } from "../../src/base/bytes.ts";
 import type { Connection } from "../../src/platform/ports.ts";
@@ -21,11 +22,13 @@ interface Waiter {
   reject(error: Error): void;
 }
 
-/** Replies are as {@linkcode ReplyParser} gives them; errors reject. */
+/**
+ * Client that returns replies as {@linkcode ReplyParser} parses them and rejects on error replies.
+ */
 export class TestClient {
   readonly #connection: Connection;
   readonly #waiters: Waiter[] = [];
-  /** Replies that came before the test waited for them. */
+  /** Replies that arrived before the test waited for them. */
   readonly #early: Received[] = [];
   readonly #parser = new ReplyParser();
   #writing: Promise<void> = Promise.resolve();
@@ -47,7 +50,7 @@ export class TestClient {
         for (const reply of this.#parser.take(buffer.subarray(0, count))) this.#take(reply);
       }
     } catch {
-      // The same to those who wait.
+      // A read error is treated like a closed connection.
     }
     for (const waiter of this.#waiters.splice(0)) waiter.reject(new Error("connection closed"));
   }
@@ -60,13 +63,13 @@ export class TestClient {
     else waiter.resolve(reply);
   }
 
-  /** Sends bytes as they are, one a character. */
+  /** Sends raw bytes, given as one character per byte. */
   send(text: string): void {
     this.#writing = this.#writing.then(() => this.#connection.write(bytesFromLatin1(text)))
       .catch(() => {});
   }
 
-  /** The next reply that is not awaited yet. */
+  /** Returns the next reply that no caller is waiting for yet. */
   reply(): Promise<Received> {
     const early = this.#early.shift();
     if (early !== undefined) {
@@ -75,7 +78,7 @@ export class TestClient {
     const reply = new Promise<Received>((resolve, reject) =>
       this.#waiters.push({ resolve, reject })
     );
-    reply.catch(() => {}); // looked at later
+    reply.catch(() => {}); // The caller may await it later.
     return reply;
   }
 
@@ -85,7 +88,7 @@ export class TestClient {
     return reply;
   }
 
-  /** Sends all requests in one piece; errors are among the replies. */
+  /** Sends all requests in one write. Error replies are returned, not thrown. */
   pipeline(requests: readonly (readonly (string | number)[])[]): Promise<Received[]> {
     const replies = requests.map(() => this.reply().catch((error): Received => error));
     this.send(requests.map(encodeRequest).join(""));
@@ -97,7 +100,7 @@ export class TestClient {
   }
 }
 
-/** Replies to lines of words, errors as their text. */
+/** Pipelines space-separated commands and returns the replies, with errors as strings. */
 export async function replies(client: TestClient, ...lines: string[]): Promise<unknown[]> {
   const all = await client.pipeline(lines.map((line) => line.split(" ")));
   return all.map((reply) => reply instanceof ServerError ? reply.message : reply);

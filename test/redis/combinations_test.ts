@@ -1,4 +1,4 @@
-// Commands that combine sets and sorted sets, at the limit of what one command reads.
+// Tests commands that combine sets or sorted sets, including the limit on items that they read.
 
 import { assertEquals } from "@std/assert";
 import { REDIS_ITEMS_READ_MAX } from "../../src/base/limits.ts";

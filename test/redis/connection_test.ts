@@ -1,4 +1,5 @@
-// A connection from its beginning to its end: tokens, names, order, transactions' bookkeeping, stopping.
+// Tests the lifecycle of a Redis connection: authentication, reply order, failures, MULTI and
+// shutdown.
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import type { Principal } from "../../src/auth/mod.ts";
@@ -131,7 +132,7 @@ Deno.test("what was refused is not overtaken by what was sent with it", async ()
   await using test = await TestDoor.open();
   const client = await test.client();
   test.node.nextFailure = failureOf("no-leader");
-  const count = 3000; // more than is begun together
+  const count = 3000; // This is more than one batch.
   const replies = await client.pipeline(Array.from({ length: count }, (_, i) => ["SET", "a", i]));
   const texts = replies.map((reply) => reply instanceof ServerError ? reply.message : reply);
   assertEquals(new Set(texts), new Set(["CLUSTERDOWN because of no-leader"]));
@@ -153,7 +154,7 @@ Deno.test("a door that stops answers what it has received, then closes", async (
   const idle = await test.client();
   await idle.call("PING");
   const replies = client.pipeline(Array.from({ length: 2500 }, (_, i) => ["SET", `k${i % 7}`, i]));
-  await new Promise((resolve) => setTimeout(resolve)); // the first of them are being carried out
+  await new Promise((resolve) => setTimeout(resolve)); // The first commands start.
   await test.door.stop(5000);
   const texts = new Set(
     (await replies).map((reply) => reply instanceof Error ? reply.message : reply),

@@ -1,4 +1,4 @@
-// Databases that clients select: each has keys of its own, whatever is done with them.
+// Tests that the logical databases chosen with SELECT have isolated keyspaces.
 
 import { assertEquals, assertRejects } from "@std/assert";
 import type { Principal } from "../../src/auth/mod.ts";
@@ -16,7 +16,7 @@ async function selected(test: TestDoor, database: number): Promise<TestClient> {
 Deno.test("keys of one database are not those of another, nor are they counted, listed or removed with them", async () => {
   await using test = await TestDoor.open();
   const [zero, one, two] = await Promise.all([0, 1, 2].map((database) => selected(test, database)));
-  // Some sort before the names of databases, some behind.
+  // These keys sort on both sides of the `redis-select-N/` prefixes.
   const names = ["a", "session:1", "{tag}x", "r", "redis", "redis-z", ""];
   for (const name of names.slice(0, -1)) await zero.call("SET", name, "zero");
   for (const name of names) await one.call("SET", name, "one");
@@ -60,7 +60,7 @@ Deno.test("a client that selects a database which there is not stays where it wa
   }
   await client.call("SET", "a", 1);
   assertEquals(await (await selected(test, 3)).call("GET", "a"), "1");
-  // Other doors find its keys behind the database's name, and clients of the first one don't.
+  // Other frontends see the key under the database's prefix. Database 0 cannot access that prefix.
   const answer = await test.node.read("redis-select-3/a", { forward: "forward", timeoutMs: 1000 });
   assertEquals(answer.ok && answer.record !== undefined, true);
   const first = await test.client();
@@ -92,7 +92,7 @@ Deno.test("structures, scripts, transactions and waiting clients keep to the dat
   assertEquals(await popped, ["queue2", "of one"]);
   assertEquals(await zero.call("LLEN", "queue2"), 1);
 
-  // As Redis does it, a SELECT that waits for EXEC counts for what follows it.
+  // As in Redis, a queued SELECT applies to later commands, including those after EXEC.
   const replies = await zero.pipeline([
     ["MULTI"],
     ["SET", "m", "zero"],

@@ -1,4 +1,5 @@
-// The door before a fake node with the real state machine, spoken to as clients speak to it.
+// Test harness that runs the Redis frontend on a fake node with the real state machine. Tests
+// connect to it over an in-memory network.
 
 import process from "node:process";
 import { Door, type DoorOptions, OPEN_ACCESS } from "../../src/redis/mod.ts";
@@ -13,7 +14,7 @@ import { MemoryNetwork } from "./memory_network.ts";
 const PLAIN = "127.0.0.1:1";
 const STRICT = "127.0.0.1:2";
 
-/** Sets the limits of transactions, as a node does. */
+/** Fake node that attaches the transaction limits to each transaction, as a real node does. */
 export class LimitingNode extends FakeNode {
   override write(...[command, ...rest]: Parameters<FakeNode["write"]>) {
     const limited = command.kind === "txn" ? { ...command, limits: txnLimits() } : command;
@@ -21,7 +22,7 @@ export class LimitingNode extends FakeNode {
   }
 }
 
-/** Tells no time but what is set. `holdsTimers`: long ones wait for `advance`. */
+/** Manually advanced clock. With `holdsTimers`, timers of 1 s or more fire only in `advance`. */
 export class HandClock extends DenoClock {
   nowMs = 0;
   readonly #holdsTimers: boolean;
@@ -93,7 +94,7 @@ export class TestDoor implements AsyncDisposable {
     return new TestClient(await this.network.dial(isStrict ? STRICT : PLAIN));
   }
 
-  /** Partition time moves with writes, so a key is written. */
+  /** Sets partition time. It advances only with writes, so this method writes a key. */
   async setTime(client: TestClient, timeMs: number): Promise<void> {
     this.node.timeMs = timeMs;
     await client.call("SET", "clock", timeMs);

@@ -1,4 +1,4 @@
-// Structures whose items stand in lists answer as those in documents do.
+// Tests large collections, which are stored item by item and must behave like inline collections.
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
@@ -10,7 +10,7 @@ import { testSeed } from "../support/seed.ts";
 import type { TestClient } from "./client.ts";
 import { HandClock, TestDoor } from "./harness.ts";
 
-/** `documentBytes`: longer structures become long values. */
+/** Opens a frontend that converts collections larger than `documentBytes` to large collections. */
 async function opened(
   documentBytes: number,
   options: Partial<DoorOptions> = {},
@@ -33,7 +33,7 @@ const text = (random: SeededRandom) =>
   ["-", "+", `[${member(random)}`, `(${member(random)}`][int(random, 4)];
 const place = (random: SeededRandom) => int(random, 24) - 12;
 
-/** Commands on one key each; answers without an order are sorted. */
+/** Generators of random commands, by collection type. */
 const COMMANDS: Readonly<Record<string, readonly Draw[]>> = {
   hash: [
     (r) => ["HSET", "h", member(r), int(r, 99), member(r), "x"],
@@ -185,14 +185,14 @@ Deno.test("what goes with a look at a long value is done once", async () => {
   assertEquals(await client.pipeline(requests), [1, 2, "list", 2]);
   const inOne = await client.pipeline([["MULTI"], ...requests, ["EXEC"]]);
   assertEquals(inOne.at(-1), [3, 2, "list", 4]);
-  // Made a long value by another client after this node looked at the key.
+  // Simulates another client converting the key to a large collection after this node checked it.
   test.door.hasLong = () => false;
   assertEquals(await client.pipeline(requests), [5, 2, "list", 6]);
   const again = await client.pipeline([["MULTI"], ...requests, ["EXEC"]]);
   assertEquals(again.at(-1), [7, 2, "list", 8]);
 });
 
-/** All that a scan gives. */
+/** Runs a scan to completion and returns all of its results. */
 async function scanned(client: TestClient, name: string, key: string): Promise<unknown[]> {
   const found: unknown[] = [];
   let cursor = "0";
@@ -214,19 +214,19 @@ Deno.test("scans of long values come in pages, and miss nothing that stays", asy
   assertEquals((await scanned(client, "HSCAN", "h")).length, 200);
   assertEquals(new Set(await scanned(client, "SSCAN", "s")).size, 100);
   const [cursor, first] = await client.call("ZSCAN", "z", 0, "COUNT", 50) as [string, string[]];
-  // A member that gets another score is not passed over.
+  // The scan must not skip a member whose score changes.
   await client.call("ZADD", "z", -1, "m99", -2, "m98");
   const [end, rest] = await client.call("ZSCAN", "z", cursor, "COUNT", 50) as [string, string[]];
   assertEquals([end, first.length + rest.length], ["0", 200]);
 });
 
 Deno.test("what has got another name is not under the old one any more", async () => {
-  // No group of commands takes long by this clock, so that none is cut.
+  // This clock does not advance, so the time limit never splits a batch.
   await using test = await opened(0, { clock: new HandClock() });
   const client = await test.client();
   await client.call("HSET", "h", "a", 1);
   const replies = await client.pipeline([
-    // While this is under way, the others come together.
+    // While this command is in flight, the others form one batch.
     ["HSET", "other", "a", 1],
     ["HSETNX", "h", "a", 2],
     ["RENAME", "h", "m"],
@@ -271,7 +271,7 @@ Deno.test("any number of members leaves a long sorted set at once, and nothing o
     ["ZCARD", "z"],
     ["ZSCORE", "z", member(2500)],
     ["ZRANK", "z", member(5000)],
-    // Back with its old score, and with another.
+    // Re-adds one member with its old score and another with a new score.
     ["ZADD", "z", "CH", 2500, member(2500), 1, member(2501)],
     ["ZINCRBY", "z", 5, member(2502)],
     ["ZREM", "z", member(2503), member(2500)],
@@ -321,7 +321,9 @@ Deno.test("a long value gets another name and changes in one step", async () => 
   assertEquals(held, [["x"], ["first", "a", "b", "c", "d"], ["a", "b", "c", "d"]]);
 });
 
-/** The door of a node that has no replica of anything, beside that of one which leads all partitions. */
+/**
+ * Opens two frontends: `here` leads all partitions, and `far` has no replicas and forwards to it.
+ */
 async function openedApart(): Promise<{ here: TestDoor; far: TestDoor }> {
   let doAll: (request: Uint8Array) => Promise<Uint8Array>;
   const here = await opened(100, {
@@ -404,7 +406,7 @@ Deno.test("a node without a replica has its scripts run where the long values ar
   await using _far = far;
   const [client, user] = [await here.client(), await far.client()];
   const text = "x".repeat(600_000);
-  await client.pipeline([["RPUSH", "l", text], ["RPUSH", "l", text]]); // longer than any value
+  await client.pipeline([["RPUSH", "l", text], ["RPUSH", "l", text]]); // Exceeds the value size limit.
   const digest = await user.call("SCRIPT", "LOAD", "return redis.call('RPUSH', KEYS[1], ARGV[1])");
   assertEquals(await user.call("EVALSHA", digest as string, 1, "l", "a"), 3);
   const replies = await user.pipeline([["MULTI"], ["evalsha", digest as string, 1, "l", "b"], [

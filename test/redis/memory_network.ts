@@ -1,4 +1,5 @@
-// Connections within this process: bytes go from one end to the other, in pieces as they were written.
+// In-memory network for tests. A connection delivers bytes in the chunks in which they were
+// written.
 
 import type { Address, Connection, Listener, Network } from "../../src/platform/ports.ts";
 
@@ -8,7 +9,7 @@ class End implements Connection {
   readonly #chunks: Uint8Array[] = [];
   #isClosed = false;
   #wake: (() => void) | undefined;
-  /** While set, writes of the other end wait. */
+  /** Promise that blocks the peer's writes while it is set. */
   stalled: Promise<void> | undefined;
 
   constructor(remote: Address) {
@@ -66,7 +67,7 @@ export class MemoryNetwork implements Network {
     return Promise.resolve(near);
   }
 
-  /** Has a client take nothing until the returned function is called. */
+  /** Simulates a client that stops reading until the returned function is called. */
   static stall(connection: Connection): () => void {
     const end = connection as End;
     const { promise, resolve } = Promise.withResolvers<void>();

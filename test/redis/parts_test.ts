@@ -1,4 +1,4 @@
-// Parts of commands that need no store: patterns of keys, numbers with a fraction.
+// Unit tests for command helpers: glob patterns, decimal arithmetic and error replies.
 
 import { assert, assertEquals } from "@std/assert";
 import { failureReply } from "../../src/redis/errors.ts";

@@ -1,4 +1,4 @@
-// The protocol: requests in, however they are cut; replies out, in both versions.
+// Tests incremental parsing of RESP requests, and the encoding of replies in RESP2 and RESP3.
 
 import { assertEquals, assertThrows } from "@std/assert";
 import fc from "fast-check";
@@ -27,7 +27,9 @@ import { SeededRandom } from "../sim/random.ts";
 import { testSeed } from "../support/seed.ts";
 import { ReplyBuffer, replyText } from "../../src/redis/protocol/reply_encoder.ts";
 
-/** All requests in `text`, handed over in pieces of the lengths that `pieceBytes` gives. */
+/**
+ * Parses all requests in `text`, feeding the parser chunks of the sizes that `pieceBytes` returns.
+ */
 function parse(
   text: string,
   pieceBytes = () => Infinity,

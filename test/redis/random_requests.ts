@@ -3,8 +3,10 @@
 import type { SeededRandom } from "../sim/random.ts";
 
 /**
- * Requests by their parts: `K` a key, `B` the place of a bit, `M` a member or field, `N` a small number, `S` a score, `V` a text; `L` a sorted set
- * whose scores are all 0, `X` a stream, `I` an id of its entries; `a|b` one of these, an empty one left out. What is answered after `~` has no order.
+ * Request templates. The placeholders are `K` (key), `B` (bit offset), `M` (member or field), `N`
+ * (small integer), `S` (score), `V` (string), `L` (sorted set whose scores are all 0), `X` (stream)
+ * and `I` (stream entry ID). `a|b` picks one alternative, and an empty alternative omits the
+ * argument. A leading `~` marks a command whose reply is unordered.
  */
 export const REQUESTS_BY_FAMILY = `
   set K V |nx|xx |get|keepttl|nx   get K   getset K V   getdel K   append K V   setrange K N V   getrange K N N   strlen K
@@ -65,7 +67,10 @@ export const REQUESTS_BY_FAMILY = `
 
 const MEMBERS = ["a", "b", "c", "aa", "", "é", "5", "10", "b\\u"];
 const SCORES = ["0", "1", "2.5", "-1", "3", "1e3", "-0.5", "inf", "-inf", "10"];
-/** Whatever is appended to 1.5 leaves a number that has few binary digits, or none: Redis adds others inexactly. */
+/**
+ * String values. Appending any of them to 1.5 yields a non-number or a number with few binary
+ * digits, which matters because Redis adds other numbers inexactly.
+ */
 const VALUES = ["x", "y", "0", "-3", "1.5", "x\r\ny"];
 
 function fill(part: string, random: SeededRandom): string {

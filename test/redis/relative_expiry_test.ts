@@ -1,5 +1,5 @@
-// A time to live is committed as a relative time, however wrong the frontend's estimate of partition
-// time is. Here the estimate is the time of the partition's last entry.
+// Tests that a TTL is committed as a relative time, so that it is correct even if the frontend's
+// estimate of partition time is stale.
 
 import { assertEquals } from "@std/assert";
 import { replies } from "./client.ts";
@@ -7,7 +7,7 @@ import { TestDoor } from "./harness.ts";
 
 const NOW_MS = 60_000;
 
-/** Transactions, a key, and the time to live that the key has afterwards. */
+/** Test cases: a transaction's commands, a key, and the key's expected TTL in milliseconds. */
 const CASES: [string[], string, number][] = [
   [["HSET k f 1", "EXPIRE k 5"], "k", 5000],
   [["EXPIRE old 5", "RPUSH old b"], "old", 5000],
@@ -32,7 +32,7 @@ for (const [kind, documentBytes] of [["short", 1000], ["long", 0]]) {
       test.door.encodings.set("structure-max-document-bytes", String(documentBytes));
       const client = await test.client();
       await client.call("RPUSH", "old", "a");
-      // Entries get the true time, and reads the stale one.
+      // Log entries get the current time, while reads report a stale time.
       const { readSnapshot } = test.node;
       test.node.readSnapshot = async (...request) => ({
         ...await readSnapshot.apply(test.node, request),

@@ -1,4 +1,5 @@
-// A write that is resent after a failover is answered from the idempotency table, which omits records.
+// Tests writes that are retried after a failover. Their results come from the idempotency table,
+// which omits the records that they read.
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { decodeWriteAnswer, encodePlainAnswer } from "../../src/node/forward.ts";
@@ -6,7 +7,7 @@ import { failureOf } from "../http/fake_node.ts";
 import { replies } from "./client.ts";
 import { TestDoor } from "./harness.ts";
 
-/** Applies the next transaction, runs `meanwhile`, and answers with the result of a resend. */
+/** Makes the node apply the next write, run `meanwhile`, and return the result of a retry. */
 function replayNextWrite({ node }: TestDoor, meanwhile = async () => {}): void {
   const { write } = node;
   node.write = async (...request) => {

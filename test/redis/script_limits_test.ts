@@ -1,4 +1,4 @@
-// The limits of scripts: time, memory, the size of the reply, and each token's share of the cache.
+// Tests the limits on Lua scripts: time, memory, reply size, and each token's share of the cache.
 
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { REDIS_SCRIPTS_MAX } from "../../src/base/limits.ts";
@@ -10,7 +10,7 @@ import { HandClock, TestDoor } from "./harness.ts";
 const TIME_LIMIT = "ERR the script exceeded the time limit of 250 ms; nothing was done";
 const MEMORY_LIMIT = "ERR the script exceeded the memory limit of 64 MiB; nothing was done";
 
-/** Advances whenever it is read, so that a limit is reached after a fixed number of checks. */
+/** Clock that advances on every read, so that a limit is reached after a fixed number of checks. */
 class SteppingClock extends HandClock {
   override monotonicMs(): number {
     return this.nowMs += 1;
@@ -21,7 +21,7 @@ function openWithSteppingClock(): Promise<TestDoor> {
   return TestDoor.open({ clock: new SteppingClock(), cpuSeconds: undefined });
 }
 
-/** Runs a script after a write, and returns its error once it is sure that nothing was done. */
+/** Runs a script after a write, asserts that the write was discarded, and returns the error. */
 async function failureOf(client: TestClient, script: string): Promise<string> {
   const call = client.call("EVAL", `redis.call('set', KEYS[1], 1) ${script}`, 1, "written");
   const { message } = await assertRejects(() => call, ServerError, undefined, script);
@@ -30,7 +30,7 @@ async function failureOf(client: TestClient, script: string): Promise<string> {
   return message;
 }
 
-/** Lua code for a small table `t` that reaches `leaf` by 2^40 paths. */
+/** Returns Lua code for a small table `t` that reaches `leaf` by 2^40 paths. */
 function doubling(leaf: string): string {
   return `local t = ${leaf} for i = 1, 40 do t = {t, t} end`;
 }
@@ -91,7 +91,7 @@ Deno.test("the event loop gets a turn between long scripts, however they arrive"
   await using test = await TestDoor.open({ clock, cpuSeconds: undefined });
   const clients = await Promise.all([0, 1, 2].map(() => test.client()));
   await clients[0].call("EVAL", "return 1", 0);
-  // Each run of the script logs once, which takes 60 ms here. The timer is the node's heartbeat.
+  // Each script logs once, which advances the clock by 60 ms. The timer simulates a heartbeat.
   let runsSinceTimer = 0;
   let mostRuns = 0;
   test.door.tell = () => {

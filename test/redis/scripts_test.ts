@@ -1,4 +1,4 @@
-// Scripts: one step each, within their bounds, and none leaves a trace for the next one.
+// Tests that Lua scripts are atomic, bounded and isolated from each other.
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import type { Principal } from "../../src/auth/mod.ts";
@@ -152,7 +152,7 @@ Deno.test("numbers, errors and libraries are those of Redis", async () => {
     const reply = await evaluate(client, `return ${expression}`);
     assertEquals(typeof reply === "bigint" ? Number(reply) : reply, value, expression);
   }
-  // What one script sets, the next one does not find.
+  // Library settings do not carry over to the next script.
   await evaluate(client, "cjson.encode_sparse_array(true)");
   assertStringIncludes(
     await errorOf(evaluate(client, "return cjson.encode({[1] = 1, [30] = 2})")),

@@ -1,4 +1,4 @@
-// SENTINEL: each node names itself as the master while it reaches a majority.
+// Tests SENTINEL. Each node reports itself as the master while it can reach a majority.
 
 import { assertEquals } from "@std/assert";
 import { replies } from "./client.ts";

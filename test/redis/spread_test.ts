@@ -1,4 +1,5 @@
-// Commands, transactions and scripts whose keys are of several partitions. Keys that begin with "far" are of another one.
+// Tests cross-partition commands, transactions and scripts. Keys that start with "far" belong to a
+// second partition.
 
 import { assert, assertEquals } from "@std/assert";
 import { ServerError } from "../../src/redis/protocol/reply_parser.ts";
@@ -122,7 +123,7 @@ Deno.test("what a client sends at once shares a step, and its keys are learnt at
   const unnamed = "redis.call('INCR', 'far-' .. ARGV[1])";
   const script = `${unnamed} redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])`;
   const scripts = Array.from({ length: 20 }, (_, i) => ["EVAL", script, 2, "a", "far", i]);
-  await client.call("EVAL", "return 1", 0); // the engine is there
+  await client.call("EVAL", "return 1", 0); // Loads the Lua engine.
   assertEquals(await client.pipeline(scripts), scripts.map((_, i) => i + 1));
   assert(calls.transact < 5, `${calls.transact} transactions`);
   assert(calls.readSnapshot <= 2 * calls.transact, `${calls.readSnapshot} reads`);

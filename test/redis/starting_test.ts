@@ -1,4 +1,4 @@
-// A node that has just started: until it knows the cluster's map, it can't tell which keys belong together.
+// Tests the Redis frontend during startup, before the node has the partition map to route keys.
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { ServerError } from "../../src/redis/protocol/reply_parser.ts";
@@ -10,7 +10,7 @@ class StartingNode extends LimitingNode {
   waits = 0;
   comes = true;
 
-  /** The map comes while commands wait, or right after a look at their keys. */
+  /** Delivers the map to waiting commands. `partitionOf` also delivers it, just after a lookup. */
   override awaitMap(): Promise<boolean> {
     this.waits++;
     if (this.comes) this.partitions = this.#known;

@@ -1,4 +1,4 @@
-// The document that holds a stream: its ids, its form, and what of it is written.
+// Tests the JSON document that stores an inline stream: entry IDs, format and partial updates.
 
 import { Level } from "../../src/base/levels.ts";
 import { assertEquals } from "@std/assert";
@@ -151,7 +151,7 @@ Deno.test("a document that is no stream is refused, and stays", async () => {
 
 Deno.test("of a long document only what has changed is written", async () => {
   await using test = await TestDoor.open();
-  test.node.level = Level.Calls; // else only streams have long documents
+  test.node.level = Level.Calls; // At later levels, the stream would be a large collection.
   const client = await test.client();
   await client.pipeline(
     Array.from({ length: 500 }, (_, i) => ["XADD", "s", `${i + 1}-0`, "name", "x".repeat(20)]),

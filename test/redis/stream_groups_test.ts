@@ -1,11 +1,11 @@
-// Groups of consumers that share the entries of a stream.
+// Tests stream consumer groups.
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { ServerError } from "../../src/redis/protocol/reply_parser.ts";
 import { replies } from "./client.ts";
 import { TestDoor } from "./harness.ts";
 
-/** Every second reply by the name before it. */
+/** Converts a flat array of names and values to an object. */
 function named(reply: unknown): Record<string, unknown> {
   const list = reply as unknown[];
   return Object.fromEntries(list.flatMap((name, i) => i % 2 === 0 ? [[name, list[i + 1]]] : []));

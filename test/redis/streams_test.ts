@@ -1,4 +1,4 @@
-// Streams as clients see them: their entries. Groups of consumers stand in stream_groups_test.ts.
+// Tests the stream commands on entries. `stream_groups_test.ts` covers consumer groups.
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { ServerError } from "../../src/redis/protocol/reply_parser.ts";

@@ -1,4 +1,4 @@
-// Hashes, lists, sets and sorted sets as values of the cluster.
+// Tests hashes, lists, sets and sorted sets, and their storage as JSON values.
 
 import { Level } from "../../src/base/levels.ts";
 import { assertEquals, assertRejects } from "@std/assert";

@@ -1,4 +1,4 @@
-// What a connection asks of one partition goes there together, whatever the commands are.
+// Tests batching: commands of any kind for the same partition share one store transaction.
 
 import { assert, assertEquals } from "@std/assert";
 import { REDIS_TRY_MS_MAX } from "../../src/base/limits.ts";
@@ -17,7 +17,7 @@ for (const [place, isLeader] of PLACES) {
     await using test = await TestDoor.open({ clock: new HandClock() });
     test.node.isLeader = isLeader;
     const client = await test.client();
-    await client.call("EVAL", "return 1", 0); // the engine is there
+    await client.call("EVAL", "return 1", 0); // Loads the Lua engine.
     test.node.writes.length = 0;
     const rounds = Array.from({ length: 20 }, (_, i) => [
       ["SET", "s", i],
@@ -44,11 +44,11 @@ for (const [place, isLeader] of PLACES) {
         1,
       ]),
     );
-    // The other partition has plain writes only.
+    // The other partition receives only blind writes, which have no comparisons.
     const near = test.node.writes.filter(({ command }) =>
       command.kind === "txn" && command.compares.length > 0
     );
-    assert(near.length < 5, `${near.length} transactions`); // one for each piece that was read
+    assert(near.length < 5, `${near.length} transactions`); // One per chunk of input.
     assertEquals(await client.call("MGET", "s", "far", "a"), ["20", "19", null]);
   });
 
@@ -120,7 +120,7 @@ Deno.test("a leader that others have replaced calls no full queue empty", async 
   const client = await test.client();
   const before = test.node.applied(test.node.partitionOf("jobs"))!;
   await client.call("RPUSH", "jobs", "a");
-  // What it has applied is older than what was acknowledged elsewhere.
+  // The node's applied state is older than the acknowledged write.
   test.node.applied = () => ({ ...before, get: () => undefined });
   const wrong = ["LPOP", "set"];
   await client.call("SET", "set", "text");

@@ -1,11 +1,11 @@
-// What the door says of itself, its clients and its commands: programs read it by Redis' names.
+// Tests introspection (INFO, CLIENT, COMMAND) and argument parsing for compatibility with Redis.
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
 import type { TestClient } from "./client.ts";
 import { HandClock, TestDoor } from "./harness.ts";
 
-/** The fields of a section of INFO. */
+/** Returns the fields of one INFO section. */
 async function infoOf(client: TestClient, section: string): Promise<Record<string, string>> {
   const lines = String(await client.call("INFO", section)).split("\r\n").slice(1, -1);
   return Object.fromEntries(lines.map((line) => line.split(":")));
@@ -55,7 +55,7 @@ Deno.test("CLIENT LIST has all fields, and tells those who listen from the other
   await client.call("MULTI");
   const shown = String(await other.call("CLIENT", "LIST", "TYPE", "normal"));
   assertEquals(shown.split("\n").length, 3);
-  // As Redis 7.0 names them.
+  // These are the field names of Redis 7.0.
   const names =
     "id addr laddr fd name age idle flags db sub psub ssub multi qbuf qbuf-free argv-mem " +
     "multi-mem rbs rbp obl oll omem tot-mem events cmd user redir resp";
@@ -96,7 +96,7 @@ Deno.test("what EXEC makes of mistakes before it depends on when they show", asy
   );
   assertEquals(await last("EXEC"), "ERR EXEC without MULTI");
   assertEquals(await last("EXEC x"), `EXECABORT Transaction discarded because of: ${cause}`);
-  // Refused as it is carried out, not before: the transaction is none the worse.
+  // These commands fail when they execute, not when they are queued, so EXEC still succeeds.
   assertEquals(await last("MULTI", "MULTI", "WATCH a", "SET a 1", "EXEC"), ["OK"]);
 });
 

@@ -1,4 +1,5 @@
-// Caches at clients, and keyspace notifications: whoever changes a key, by whatever door.
+// Tests client-side caching (CLIENT TRACKING) and keyspace notifications, for writes through any
+// frontend.
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
@@ -15,7 +16,9 @@ async function caching(test: TestDoor, ...options: (string | number)[]): Promise
   return client;
 }
 
-/** What the client is told, once it is as much as that; a moment later it must not be more. */
+/**
+ * Waits for the expected push messages, and asserts that no others arrive before a PING returns.
+ */
 async function told(client: TestClient, expected: Received[][]): Promise<void> {
   await until("all is told", 2000, () => client.pushes.length >= expected.length);
   await client.call("PING");
@@ -32,7 +35,8 @@ Deno.test("a client is told once of each key that it has read", async () => {
   await told(client, [["invalidate", ["a"]]]);
   await other.pipeline([["SET", "a", 3], ["SET", "c", 2], ["HSET", "hash", "f", 1]]);
   await told(client, [["invalidate", ["hash"]]]);
-  // Read in scripts and transactions, too; written by another door, and in another database.
+  // Tracking also covers reads in scripts, transactions and other databases, and writes through
+  // other frontends.
   await client.call("EVAL_RO", "return redis.call('get', 'script')", 0);
   await client.pipeline([["MULTI"], ["GET", "multi"], ["EXEC"]]);
   await client.call("SELECT", 1);
@@ -57,7 +61,7 @@ Deno.test("who asks after all others have left is told like them", async () => {
   test.node.events = (...call) => {
     const pending = events.apply(test.node, call);
     let isOver = false;
-    // As at a node: what was cancelled has no answer.
+    // As on a real node, a cancelled request never resolves.
     const result = pending.result.then((answer) => isOver ? new Promise<never>(() => {}) : answer);
     return { ...pending, result, cancel: () => void (isOver = true, pending.cancel()) };
   };

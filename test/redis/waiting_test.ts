@@ -1,4 +1,4 @@
-// Commands that wait for a member: who is served, who is not, and what happens to those who give up.
+// Tests blocking commands: fairness, timeouts, disconnects and unblocking.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
@@ -6,7 +6,7 @@ import { ServerError } from "../../src/redis/protocol/reply_parser.ts";
 import type { TestClient } from "./client.ts";
 import { TestDoor } from "./harness.ts";
 
-/** Until this number of clients wait. */
+/** Waits until exactly `count` clients are blocked. */
 function waiting(client: TestClient, count: number): Promise<void> {
   return until(`${count} clients wait`, 5000, async () => {
     const info = String(await client.call("INFO", "clients"));

@@ -1,4 +1,4 @@
-// WATCH: EXEC does nothing if a key was touched since, also where it looks as before.
+// Tests WATCH. EXEC aborts if a watched key was modified, even if it has returned to its old state.
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { ServerError } from "../../src/redis/protocol/reply_parser.ts";
@@ -27,7 +27,7 @@ for (const [name, body] of Object.entries(BODIES)) {
     await client.call("WATCH", "lock", "b");
     await other.pipeline([["SET", "lock", 1], ["DEL", "lock"]]);
     assertEquals(await execute(client, body), false);
-    // Its own changes count, too, as in Redis.
+    // As in Redis, the client's own writes also count.
     const replies = await client.pipeline([
       ["WATCH", "lock"],
       ["SET", "lock", 1],

@@ -1,4 +1,4 @@
-// Programs and libraries that people use, before three real nodes: what they build on Redis works by changing an address.
+// Runs popular Redis libraries, unmodified, against a real three-node cluster.
 
 import { assert, assertEquals } from "@std/assert";
 import { createCache } from "cache-manager";

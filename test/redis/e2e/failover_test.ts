@@ -1,4 +1,5 @@
-// Counters by real clients while nodes are killed and restarted under them: nothing answered is lost or done twice.
+// Failover tests with real Redis clients. While nodes are killed and restarted, no acknowledged
+// write may be lost or applied twice.
 
 import { assert, assertEquals } from "@std/assert";
 import { Redis } from "ioredis";
@@ -11,14 +12,14 @@ import { TestClient } from "../client.ts";
 
 const CLIENTS = 12;
 const COUNTERS = 4;
-/** Between two commands of a client. */
+/** Delay between two commands of a client. */
 const PAUSE_MS = 5;
 const PATIENCE_MS = 60_000;
 
-/** What clients were told of their increments. */
+/** Outcomes that the clients observed for their increments, per counter. */
 interface Tally {
   answered: number[];
-  /** They may have been carried out. */
+  /** Increments that may or may not have been applied. */
   unknown: number[];
   readonly errors: Map<string, number>;
 }
@@ -29,7 +30,7 @@ interface Counting {
   del(key: string): Promise<unknown>;
 }
 
-/** Increments one counter after the other until `stopped`. */
+/** Increments the counters in turn until `stopped` returns true. */
 async function count(client: Counting, tally: Tally, stopped: () => boolean): Promise<void> {
   for (let i = 0; !stopped(); i = (i + 1) % COUNTERS) {
     try {
@@ -39,14 +40,18 @@ async function count(client: Counting, tally: Tally, stopped: () => boolean): Pr
       const message = error instanceof Error ? error.message : String(error);
       const [code] = message.split(" ");
       tally.errors.set(code, (tally.errors.get(code) ?? 0) + 1);
-      // Refused: nothing was done. All else, lost connections among it, may have been.
+      // These two codes mean not applied. After any other error, including a lost connection, the
+      // outcome is unknown.
       if (code !== "TRYAGAIN" && code !== "CLUSTERDOWN") tally.unknown[i]++;
     }
     await sleep(PAUSE_MS);
   }
 }
 
-/** Runs clients of both libraries at `nodes` while `work` goes on, then holds the counters to what was answered. */
+/**
+ * Runs ioredis and node-redis clients against `nodes` during `work`, then checks the counters
+ * against the observed outcomes.
+ */
 async function counted(
   nodes: readonly TestNode[],
   work: (tally: Tally) => Promise<void>,
@@ -60,7 +65,7 @@ async function counted(
   const clients = await Promise.all(Array.from({ length: CLIENTS }, async (_, i) => {
     const port = nodes[i % nodes.length].redis.plain;
     if (i % 2 === 0) {
-      // What was on its way when the connection broke is ours to judge, not to be sent again.
+      // A command in flight on a broken connection must count as unknown instead of being resent.
       const io = new Redis(port, {
         autoResendUnfulfilledCommands: false,
         maxRetriesPerRequest: null,
@@ -114,7 +119,7 @@ Deno.test("clients of Redis while nodes are killed and restarted", async (t) => 
       await cluster.kill(doomed);
       await more(200);
     });
-    // The door repeats under its session what the dead leader did not answer.
+    // The frontend retries the dead leader's pending writes idempotently, so clients see no error.
     assertEquals([...tally.errors], []);
     assert(tally.answered.every((count) => count > 0));
     await revive(doomed);
@@ -141,7 +146,7 @@ Deno.test("clients of Redis while nodes are killed and restarted", async (t) => 
       const [asked] = cluster.nodes.filter((node) => node !== doomed);
       const network = new DenoNetwork();
       const client = new TestClient(await network.dial(`127.0.0.1:${asked.redis.plain}`, 5000));
-      /** Words that were appended, and whether that is certain. */
+      /** Strings that were or may have been appended. `isCertain` is set if acknowledged. */
       const appended: { word: string; isCertain: boolean }[] = [];
       let isOver = false;
       const writing = (async () => {

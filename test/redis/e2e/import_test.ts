@@ -1,4 +1,5 @@
-// `kv import --redis`: one cluster's door stands for the Redis that is read, another cluster takes its keys.
+// Tests `kv import --redis`. One cluster's Redis frontend acts as the source server, and a second
+// cluster is the target.
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { Buffer } from "node:buffer";
@@ -18,7 +19,7 @@ Deno.test("the keys of a running Redis come over with their bytes and times to l
   const pipeline = from.pipeline().set("text", "värde", "EX", 1000).set("a:bytes", bytes);
   for (let i = 0; i < 1500; i++) pipeline.set(`a:${i}`, i);
   pipeline.set("long", "x".repeat(600_000)).set("longer", "x".repeat(900_000));
-  // Longer than a value of the other cluster.
+  // Together, these members exceed the target cluster's value size limit.
   const members = Array.from({ length: 3000 }, (_, i) => `${i} ${"x".repeat(60)}`);
   const structures = [
     ["rpush", "b:long", ...members],

@@ -1,5 +1,5 @@
-// Structures longer than a value at a cluster whose nodes die: each job of a queue is taken once, and every replica ends up
-// with the same members, whether it got them by the log or in a snapshot.
+// Tests large collections across a leader crash. No job is popped twice, and all replicas converge,
+// whether they catch up from the log or from a snapshot.
 
 import { assert, assertEquals } from "@std/assert";
 import { until } from "../../../scripts/support/wait.ts";
@@ -43,7 +43,7 @@ Deno.test("queues and rankings of any length outlive their nodes, and no job is 
   }
   assertEquals((await fetch(`http://${others[0].http}/key/jobs`)).status, 409);
 
-  /** By how often each was taken; an answer that was lost may have taken some. */
+  /** Number of times that each job was popped. A lost reply may hide some pops. */
   const taken = new Map<string, number>();
   let lost = 0;
   const work = async (node: TestNode) => {
@@ -51,7 +51,7 @@ Deno.test("queues and rankings of any length outlive their nodes, and no job is 
     for (;;) {
       const jobs = await worker.call("LPOP", "jobs", TAKEN_AT_ONCE)
         .catch((error): undefined => {
-          // Refused: nothing was done.
+          // These two codes mean that the command was not applied.
           const isRefused = error instanceof ServerError &&
             /^(TRYAGAIN|CLUSTERDOWN)/.test(error.message);
           if (!isRefused) lost++;
@@ -68,7 +68,7 @@ Deno.test("queues and rankings of any length outlive their nodes, and no job is 
   assert(taken.size >= JOBS - lost * TAKEN_AT_ONCE, `${taken.size} taken, ${lost} answers lost`);
   assertEquals(await client.call("EXISTS", "jobs"), 0);
 
-  // More than the log keeps: the node that comes back gets a snapshot.
+  // These writes exceed the retained log, so the restarted node needs a snapshot.
   for (let at = 0; at < JOBS; at += ADDED_AT_ONCE) {
     const some = range(at, at + ADDED_AT_ONCE);
     await client.call("ZREM", "ranks", ...some.filter((i) => i % 2 === 0).map(job));

@@ -6,9 +6,9 @@ import { Cluster, Redis } from "ioredis";
 import { TestCluster } from "../../support/cluster.ts";
 import { lacks, SYSTEM_PYTHON } from "../../support/needs.ts";
 
-/** A client with a set of its own. */
+/** Client that writes to its own set. */
 interface Writer extends AsyncDisposable {
-  /** Adds a member. Returns the size of the set and the port of the node that answered. */
+  /** Adds a member. Returns the size of the set and the port of the node that replied. */
   add(member: string): Promise<[size: number, port: number]>;
 }
 
@@ -58,7 +58,7 @@ Deno.test({
     await using redisPy = openRedisPy(ports);
 
     let count = 0;
-    /** Has both clients write, checks that no write is lost, and returns the ports in use. */
+    /** Writes with both clients, checks that no write is lost, and returns the ports in use. */
     const write = async () => {
       count++;
       const results = await Promise.all([ioredis, redisPy].map((one) => one.add(`m${count}`)));

@@ -294,13 +294,13 @@ async function besideRedis(
 
 for (
   const [resp, documentSizeBytesMax, kind] of [
-    [2, undefined, "short structures"],
-    [3, 0, "long structures"],
-    [3, 40, "short and long structures"],
+    [2, undefined, "inline collections"],
+    [3, 0, "large collections"],
+    [3, 40, "inline and large collections"],
   ] as const
 ) {
   Deno.test({
-    name: `random commands on ${kind} are answered as by Redis, in version ${resp} of the protocol`,
+    name: `random commands on ${kind} return the same replies as Redis over RESP${resp}`,
     ignore: lacks("redis-server"),
     fn: () =>
       besideRedis(resp, documentSizeBytesMax, async (clients) => {
@@ -323,7 +323,7 @@ for (
 
 for (const resp of [2, 3]) {
   Deno.test({
-    name: `scripts are answered as by Redis, in version ${resp} of the protocol`,
+    name: `scripts return the same replies as Redis over RESP${resp}`,
     ignore: lacks("redis-server"),
     fn: () =>
       besideRedis(resp, undefined, async (clients) => {
@@ -360,7 +360,7 @@ function sendToBoth(clients: readonly TestClient[], requests: readonly (readonly
 
 for (const [documentSizeBytesMax, kind] of [[undefined, "short"], [0, "long"]] as const) {
   Deno.test({
-    name: `a command on ${kind} structures touches a watched key only if it does so in Redis`,
+    name: `a command on ${kind} collections touches a watched key only if it does so in Redis`,
     ignore: lacks("redis-server"),
     fn: () =>
       besideRedis(2, documentSizeBytesMax, async (clients) => {
@@ -412,7 +412,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "COMMAND GETKEYS is answered as by Redis",
+  name: "COMMAND GETKEYS returns the same replies as Redis",
   ignore: lacks("redis-server"),
   fn: () =>
     besideRedis(2, undefined, async (clients) => {

@@ -11,14 +11,14 @@ const LONG = 200_000;
 /** Pipelines that each request 400 large values. */
 const PIPELINES: Readonly<Record<string, (string | number)[][]>> = {
   "GET": Array.from({ length: 400 }, (_, i) => ["GET", `long${i % 20}`]),
-  "GET beside structures": [
+  "GET after a collection command": [
     ["HSET", "h", "f", 1],
     ...Array.from({ length: 400 }, (_, i) => ["GET", `long${i % 20}`]),
   ],
 };
 
 for (const [name, pipeline] of Object.entries(PIPELINES)) {
-  Deno.test(`a client that takes none of its long answers holds few of them: ${name}`, async () => {
+  Deno.test(`the server stops reading values for a client that does not read its replies: ${name}`, async () => {
     await using test = await TestDoor.open();
     const filler = await test.client();
     const value = "x".repeat(LONG);
@@ -39,18 +39,18 @@ for (const [name, pipeline] of Object.entries(PIPELINES)) {
     const resume = MemoryNetwork.stall(connection);
     await connection.write(new TextEncoder().encode(pipeline.map(encodeRequest).join("")));
     for (let turn = 0; turn < 50; turn++) await new Promise((resolve) => setTimeout(resolve));
-    assert(looked.length > 1, "it began");
-    assert(looked.length < 50, `${looked.length} were read`);
+    assert(looked.length > 1, "the pipeline has started");
+    assert(looked.length < 50, `${looked.length} values were read`);
     resume();
     const room = new Uint8Array(64 * 1024);
     for (let left = 400 * (LONG + 11) + (pipeline.length - 400) * 4; left > 0;) {
       left -= (await connection.read(room))!;
-      assert(left >= 0, "no more than was asked for");
+      assert(left >= 0, "the server sent more bytes than expected");
     }
   });
 }
 
-Deno.test("a value as long as all answers may be, and a list of many, are answered whole", async () => {
+Deno.test("MGET and EXEC return several large values in full", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const value = "x".repeat(500_000);
@@ -61,7 +61,7 @@ Deno.test("a value as long as all answers may be, and a list of many, are answer
   assertEquals(replies.at(-1), keys.map(() => value));
 });
 
-Deno.test("clients that hold too much together are let go, the worst first", async () => {
+Deno.test("the slowest client is disconnected first when buffered replies exceed the total limit", async () => {
   const clock = new HandClock({ holdsTimers: true });
   await using test = await TestDoor.open({ clock, requestTimeoutMs: 60_000 });
   const client = await test.client();

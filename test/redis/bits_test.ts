@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { replies } from "./client.ts";
 import { TestDoor } from "./harness.ts";
 
-Deno.test("BITPOS takes places before the first byte for the first", async () => {
+Deno.test("BITPOS clamps offsets before the start of the string to the first byte", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   await client.call("SET", "k", "x");
@@ -14,7 +14,7 @@ Deno.test("BITPOS takes places before the first byte for the first", async () =>
   assertEquals(await client.call("BITPOS", "k", 1, -1, -2), -1);
 });
 
-Deno.test("BITFIELD counts with saturation and keeps the key's time to live", async () => {
+Deno.test("BITFIELD saturates on overflow and keeps the key's TTL", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const increment = "BITFIELD k OVERFLOW SAT INCRBY u16 #2 40000";
@@ -31,7 +31,7 @@ Deno.test("BITFIELD counts with saturation and keeps the key's time to live", as
   );
 });
 
-Deno.test("BITFIELD and BITOP reject what exceeds a limit, and change nothing", async () => {
+Deno.test("BITFIELD and BITOP reject requests that exceed a limit, and change nothing", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   await client.call("SETBIT", "large", 8 * 1024 ** 2 - 1, 1);

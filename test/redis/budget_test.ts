@@ -52,7 +52,7 @@ Deno.test("a transaction whose reply is too large changes nothing", async () => 
   assertEquals(exists, 0);
 });
 
-Deno.test("a request over budget does not fail its neighbours in a pipeline", async () => {
+Deno.test("a request over budget does not fail other requests in its pipeline", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const [added, sample, pushed] = await client.pipeline([
@@ -70,7 +70,7 @@ function numbered(count: number, prefix: string, from = 0): string[] {
   return Array.from({ length: count }, (_, i) => `${prefix}${from + i}`);
 }
 
-Deno.test("work that one request multiplies is rejected with the CPU limit", async () => {
+Deno.test("a request that multiplies its work is rejected with the CPU limit", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   await client.call("SADD", "set", ...numbered(2000, ""));
@@ -108,7 +108,7 @@ Deno.test("a committed transaction reports its writes when its reads exceed the 
   assertEquals(await client.call("GET", "written"), "yes");
 });
 
-Deno.test("requests with too many or too long parts name their limit", async () => {
+Deno.test("the error for too many or too long arguments names the limit", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const cases: [string, (string | number)[]][] = [
@@ -132,7 +132,7 @@ Deno.test("requests with too many or too long parts name their limit", async () 
   }
 });
 
-Deno.test("XREADGROUP delivers a long backlog in bounded parts and loses nothing", async () => {
+Deno.test("XREADGROUP delivers a long backlog in bounded batches and loses nothing", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const ids = numbered(6000, "1-", 1);
@@ -184,7 +184,7 @@ Deno.test("KEYS and SCAN yield to the event loop while they match keys", async (
   }
 });
 
-Deno.test("a slow pattern does not keep a message from other subscribers", async () => {
+Deno.test("a slow pattern does not prevent delivery to other subscribers", async () => {
   await using test = await TestDoor.open();
   const [slow, plain, publisher] = [await test.client(), await test.client(), await test.client()];
   await slow.call("PSUBSCRIBE", `*${"a".repeat(100_000)}b*`);
@@ -194,7 +194,7 @@ Deno.test("a slow pattern does not keep a message from other subscribers", async
   assertEquals(await plain.reply(), ["pmessage", "a*", channel, "hello"]);
 });
 
-Deno.test("unknown commands and wrong arguments count against a token's rate", async () => {
+Deno.test("unknown commands and wrong arguments count against a token's rate limit", async () => {
   let left = 2;
   const principal = { name: "app", roles: new Set(["read"]) };
   await using test = await TestDoor.open({

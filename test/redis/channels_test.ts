@@ -29,7 +29,7 @@ async function told(client: TestClient): Promise<unknown> {
   return client.pushes.splice(0);
 }
 
-Deno.test("a message reaches all clients that listen, at every node, in order", async () => {
+Deno.test("a message reaches the subscribers on every node, in order", async () => {
   const [here, there] = joined();
   await using one = await TestDoor.open({ broadcast: here });
   await using other = await TestDoor.open({ broadcast: there });
@@ -60,7 +60,7 @@ Deno.test("a message reaches all clients that listen, at every node, in order", 
   assertEquals(await (await other.client()).call("PUBSUB", "NUMPAT"), 0);
 });
 
-Deno.test("counts and names are those of all nodes", async () => {
+Deno.test("PUBSUB and PUBLISH report the channels and subscribers of all nodes", async () => {
   const [here, there] = joined();
   await using one = await TestDoor.open({ broadcast: here });
   await using other = await TestDoor.open({ broadcast: there });
@@ -84,7 +84,7 @@ Deno.test("counts and names are those of all nodes", async () => {
   assertEquals(await asking.call("EVAL", "return redis.call('publish', 'room', 'y')", 0), 5);
 });
 
-Deno.test("a message is told after what its sender has done before", async () => {
+Deno.test("a message is delivered only after the publisher's earlier writes", async () => {
   await using test = await TestDoor.open();
   const [client, sender] = [await test.client(), await test.client()];
   await client.call("HELLO", 3);
@@ -100,7 +100,7 @@ Deno.test("a message is told after what its sender has done before", async () =>
   assertEquals([toldBefore, await told(client)], [[], [["message", "a", "set"]]]);
 });
 
-Deno.test("a client of version 2 can do little else while it listens", async () => {
+Deno.test("a subscribed RESP2 client is restricted to a few commands until RESET", async () => {
   await using test = await TestDoor.open();
   const [client, sender] = [await test.client(), await test.client()];
   assertEquals(await client.call("SUBSCRIBE", "a"), ["subscribe", "a", 1]);
@@ -115,7 +115,7 @@ Deno.test("a client of version 2 can do little else while it listens", async () 
   assertEquals(await sender.call("PUBLISH", "a", "hi"), 0);
 });
 
-Deno.test("what a transaction or a script publishes is told once it has taken effect", async () => {
+Deno.test("messages from a transaction or script are delivered only if it commits", async () => {
   await using test = await TestDoor.open();
   const [client, sender] = [await test.client(), await test.client()];
   await client.call("HELLO", 3);

@@ -35,7 +35,7 @@ async function refuses(promise: Promise<unknown>, text: string): Promise<void> {
   assertEquals(error.message, text);
 }
 
-Deno.test("a token is asked for, and its roles and keys are kept to", async () => {
+Deno.test("commands require a token and are restricted to its roles and key prefixes", async () => {
   const holders = {
     all: holder("ann"),
     reader: holder("bob", { roles: new Set(["read"]) }),
@@ -75,7 +75,7 @@ Deno.test("a token is asked for, and its roles and keys are kept to", async () =
   await refuses(client.call("GET", "a:1"), "NOAUTH Authentication required.");
 });
 
-Deno.test("HELLO shows a token and chooses the protocol in one step", async () => {
+Deno.test("HELLO authenticates and selects the protocol in one command", async () => {
   await using test = await TestDoor.open({ access: guarded({ t: holder("ann") }) });
   const client = await test.client();
   const error = await assertRejects(() => client.call("HELLO", 3), ServerError);
@@ -85,7 +85,7 @@ Deno.test("HELLO shows a token and chooses the protocol in one step", async () =
   assertEquals(await client.call("CLIENT", "GETNAME"), "me");
 });
 
-Deno.test("answers come in the order of the requests, whatever takes longer", async () => {
+Deno.test("replies are sent in request order, even if some commands take longer", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const replies = await client.pipeline([
@@ -104,7 +104,7 @@ Deno.test("answers come in the order of the requests, whatever takes longer", as
   assertEquals(replies.slice(5), ["OK", ["2", "1"], 2, "end"]);
 });
 
-Deno.test("CLIENT REPLY leaves answers out", async () => {
+Deno.test("CLIENT REPLY SKIP and OFF suppress replies", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   client.send("CLIENT REPLY SKIP\r\nPING 1\r\nPING 2\r\n");
@@ -113,7 +113,7 @@ Deno.test("CLIENT REPLY leaves answers out", async () => {
   assertEquals([await client.reply(), await client.reply()], ["OK", "4"]);
 });
 
-Deno.test("a page that a browser sends to is hung up on", async () => {
+Deno.test("a connection that sends an HTTP request is closed before any command runs", async () => {
   await using test = await TestDoor.open();
   for (
     const text of [
@@ -128,7 +128,7 @@ Deno.test("a page that a browser sends to is hung up on", async () => {
   assertEquals(await (await test.client()).call("GET", "a"), null);
 });
 
-Deno.test("what was refused is not overtaken by what was sent with it", async () => {
+Deno.test("commands pipelined after a rejected write are rejected too", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   test.node.nextFailure = failureOf("no-leader");
@@ -140,7 +140,7 @@ Deno.test("what was refused is not overtaken by what was sent with it", async ()
   assertEquals(await client.call("SET", "a", "later"), "OK");
 });
 
-Deno.test("a write of unknown fate has an error word of its own, those behind it were never begun", async () => {
+Deno.test("a write with an unknown outcome returns an UNKNOWN error", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   test.node.nextFailure = failureOf("timeout", "unknown");
@@ -148,7 +148,7 @@ Deno.test("a write of unknown fate has an error word of its own, those behind it
   assertEquals(error.message.split(" ")[0], "UNKNOWN");
 });
 
-Deno.test("a door that stops answers what it has received, then closes", async () => {
+Deno.test("graceful shutdown replies to all received commands, then closes the connections", async () => {
   const test = await TestDoor.open();
   const client = await test.client();
   const idle = await test.client();
@@ -163,7 +163,7 @@ Deno.test("a door that stops answers what it has received, then closes", async (
   await Promise.all([client.closed, idle.closed]);
 });
 
-Deno.test("a client that takes nothing, or ends amid a long request, is let go after 30 s", async () => {
+Deno.test("a client that stops reading, or stalls within a large request, is disconnected after 30 s", async () => {
   const clock = new HandClock({ holdsTimers: true });
   await using test = await TestDoor.open({ clock });
   const write = async (text: string) => {
@@ -189,7 +189,7 @@ Deno.test("a client that takes nothing, or ends amid a long request, is let go a
   assertEquals(await other.call("PING"), "PONG");
 });
 
-Deno.test("what another leader's coming undid is done again by the door", async () => {
+Deno.test("the frontend retries a write that a leader change discarded", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   test.node.nextFailure = failureOf("unavailable");
@@ -197,7 +197,7 @@ Deno.test("what another leader's coming undid is done again by the door", async 
   assertEquals(await client.call("CLIENT", "HELP") instanceof Array, true);
 });
 
-Deno.test("a transaction in which a command depends on what keys hold sees its own changes", async () => {
+Deno.test("commands in a transaction read the transaction's earlier writes", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   await client.pipeline([["SET", "a", "5", "EX", 100], ["SET", "b", "text"], ["MULTI"]]);
@@ -232,7 +232,7 @@ Deno.test("a transaction in which a command depends on what keys hold sees its o
   assertEquals(await client.call("TTL", "b"), 100);
 });
 
-Deno.test("a transaction may have commands that go beyond a partition, each a step of its own", async () => {
+Deno.test("a transaction may contain keyspace-wide commands, each as a separate step", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   await client.call("SET", "old", 1);
@@ -263,7 +263,7 @@ Deno.test("a transaction may have commands that go beyond a partition, each a st
   assertEquals(await client.call("GET", "b"), "3");
 });
 
-Deno.test("what Redis refuses between MULTI and EXEC is refused when it is sent", async () => {
+Deno.test("a command that Redis forbids inside MULTI is rejected when it is queued", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const replies = await client.pipeline([["MULTI"], ["SET", "a", 1], ["SAVE"], ["EXEC"]]);
@@ -277,7 +277,7 @@ Deno.test("what Redis refuses between MULTI and EXEC is refused when it is sent"
   assertEquals(await client.call("EXISTS", "a"), 0);
 });
 
-Deno.test("INFO tells how much memory there is; CONFIG SET takes what is so already", async () => {
+Deno.test("INFO reports the memory limit, and CONFIG SET accepts an immutable setting's current value", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const info = String(await client.call("INFO", "memory"));
@@ -289,7 +289,7 @@ Deno.test("INFO tells how much memory there is; CONFIG SET takes what is so alre
   );
 });
 
-Deno.test("no command writes a longer value than the cluster allows", async () => {
+Deno.test("commands reject values above the cluster's size limit", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const long = "x".repeat(test.node.valueSizeBytesMax + 1);

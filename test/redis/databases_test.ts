@@ -13,7 +13,7 @@ async function selected(test: TestDoor, database: number): Promise<TestClient> {
   return client;
 }
 
-Deno.test("keys of one database are not those of another, nor are they counted, listed or removed with them", async () => {
+Deno.test("reads, counts, scans and flushes see only the selected database", async () => {
   await using test = await TestDoor.open();
   const [zero, one, two] = await Promise.all([0, 1, 2].map((database) => selected(test, database)));
   // These keys sort on both sides of the `redis-select-N/` prefixes.
@@ -52,7 +52,7 @@ Deno.test("keys of one database are not those of another, nor are they counted, 
   assertEquals(await one.call("DBSIZE"), 0);
 });
 
-Deno.test("a client that selects a database which there is not stays where it was", async () => {
+Deno.test("selecting an invalid database keeps the current database", async () => {
   await using test = await TestDoor.open();
   const client = await selected(test, 3);
   for (const wrong of ["16", "-1", "x"]) {
@@ -68,7 +68,7 @@ Deno.test("a client that selects a database which there is not stays where it wa
   assertEquals(await first.call("ECHO", "redis-select-3/a"), "redis-select-3/a");
 });
 
-Deno.test("structures, scripts, transactions and waiting clients keep to the database", async () => {
+Deno.test("collections, scripts, transactions and blocking commands use the selected database", async () => {
   await using test = await TestDoor.open();
   const [zero, one] = [await test.client(), await selected(test, 1)];
   await one.call("RPUSH", "list", "c", "a", "b");
@@ -118,7 +118,7 @@ Deno.test("structures, scripts, transactions and waiting clients keep to the dat
   await assertRejects(() => one.call("COPY", "m", "m"), ServerError, "same");
 });
 
-Deno.test("a token may be held to a database", async () => {
+Deno.test("a key prefix restricts a token to one database", async () => {
   const holder: Principal = {
     name: "cache",
     roles: new Set(["read", "write"]),

@@ -4,7 +4,7 @@ import { assertRejects } from "@std/assert";
 import { failureOf } from "../http/fake_node.ts";
 import { TestDoor } from "./harness.ts";
 
-Deno.test("FLUSHDB is unknown if one partition rejects it and another may have applied it", async () => {
+Deno.test("FLUSHDB returns UNKNOWN if one partition rejects it and another may have applied it", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   for (const key of ["a", "far"]) await client.call("SET", key, "x");

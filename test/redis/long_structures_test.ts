@@ -143,7 +143,7 @@ function shown(reply: unknown, { 0: name }: Words): unknown {
   return Array.isArray(reply) && UNORDERED.has(String(name)) ? reply.toSorted() : reply;
 }
 
-Deno.test("random commands have the same answers, whatever is a long value", async () => {
+Deno.test("random commands return the same replies for inline and large collections", async () => {
   const random = new SeededRandom(testSeed());
   const all = Object.values(COMMANDS).flat();
   const doors = await Promise.all([0, 300, Number.MAX_SAFE_INTEGER].map((bytes) => opened(bytes)));
@@ -177,7 +177,7 @@ Deno.test("random commands have the same answers, whatever is a long value", asy
   }
 });
 
-Deno.test("what goes with a look at a long value is done once", async () => {
+Deno.test("writes batched with a read of a large collection are applied once", async () => {
   await using test = await opened(0);
   const client = await test.client();
   await client.call("RPUSH", "l", 1, 2);
@@ -204,7 +204,7 @@ async function scanned(client: TestClient, name: string, key: string): Promise<u
   return found;
 }
 
-Deno.test("scans of long values come in pages, and miss nothing that stays", async () => {
+Deno.test("scans of large collections are paginated and miss no member that remains", async () => {
   await using test = await opened(0);
   const client = await test.client();
   const numbers = Array.from({ length: 100 }, (_, i) => i);
@@ -220,7 +220,7 @@ Deno.test("scans of long values come in pages, and miss nothing that stays", asy
   assertEquals([end, first.length + rest.length], ["0", 200]);
 });
 
-Deno.test("what has got another name is not under the old one any more", async () => {
+Deno.test("a renamed large collection is no longer visible under its old key", async () => {
   // This clock does not advance, so the time limit never splits a batch.
   await using test = await opened(0, { clock: new HandClock() });
   const client = await test.client();
@@ -240,7 +240,7 @@ Deno.test("what has got another name is not under the old one any more", async (
   ]);
 });
 
-Deno.test("long structures are used together with keys of other partitions", async () => {
+Deno.test("large collections can be combined with keys of other partitions", async () => {
   await using test = await opened(100);
   const client = await test.client();
   const members = Array.from({ length: 50 }, (_, i) => `member${i}`);
@@ -260,7 +260,7 @@ Deno.test("long structures are used together with keys of other partitions", asy
   assertEquals(shown, ["member0", 49, ["member0"], 2, ["member7"], 1, 49, 51, 51]);
 });
 
-Deno.test("any number of members leaves a long sorted set at once, and nothing of them stays", async () => {
+Deno.test("a range removal from a large sorted set takes effect immediately and is cleaned up later", async () => {
   await using test = await opened(0);
   const client = await test.client();
   const count = 6000;
@@ -283,11 +283,11 @@ Deno.test("any number of members leaves a long sorted set at once, and nothing o
   assertEquals(listed.toSorted(), (await client.call("ZRANGE", "z", 0, -1) as string[]).sort());
   assertEquals((await client.call("ZPOPMAX", "z", 1500) as string[]).length, 3000);
   const sizes = () => test.node.store.lists("z")!.map((list) => list!.size);
-  await until("what is left of them has gone", 5000, () => sizes()[1] === 502);
+  await until("the removed members are cleaned up", 5000, () => sizes()[1] === 502);
   assertEquals(sizes(), [502, 502]);
 });
 
-Deno.test("lists are searched beyond what one command may answer", async () => {
+Deno.test("LPOS, LREM and LINSERT search lists longer than the reply limit", async () => {
   await using test = await opened(0);
   const client = await test.client();
   const values = Array.from({ length: 30_000 }, (_, i) => `v${i}`);
@@ -303,7 +303,7 @@ Deno.test("lists are searched beyond what one command may answer", async () => {
   assertEquals(replies, [119_999, [5, 30_005, 60_005, 90_005], 2, 119_999, 9, 119_999]);
 });
 
-Deno.test("a long value gets another name and changes in one step", async () => {
+Deno.test("a script renames and modifies a large collection atomically", async () => {
   await using test = await opened(0);
   const client = await test.client();
   await client.call("RPUSH", "{q}wait", "a", "b", "c");
@@ -328,7 +328,7 @@ async function openedApart(): Promise<{ here: TestDoor; far: TestDoor }> {
   let doAll: (request: Uint8Array) => Promise<Uint8Array>;
   const here = await opened(100, {
     errands: {
-      ask: () => Promise.reject(new Error("it has all")),
+      ask: () => Promise.reject(new Error("the leader must not forward")),
       listen: (listener) => doAll = listener,
     },
   });
@@ -351,7 +351,7 @@ async function openedApart(): Promise<{ here: TestDoor; far: TestDoor }> {
   return { here, far };
 }
 
-Deno.test("a node without a replica has long values used where they are", async () => {
+Deno.test("a node without a replica forwards commands on large collections to the leader", async () => {
   const { here, far } = await openedApart();
   await using _here = here;
   await using _far = far;
@@ -400,7 +400,7 @@ Deno.test("a node without a replica has long values used where they are", async 
   assertEquals((await user.pipeline([["MULTI"], ["LPOP", "l"], ["EXEC"]])).at(-1), null);
 });
 
-Deno.test("a node without a replica has its scripts run where the long values are", async () => {
+Deno.test("a node without a replica forwards scripts on large collections to the leader", async () => {
   const { here, far } = await openedApart();
   await using _here = here;
   await using _far = far;
@@ -416,7 +416,7 @@ Deno.test("a node without a replica has its scripts run where the long values ar
   assertEquals(await user.call("LRANGE", "l", 2, -1), ["a", "b"]);
 });
 
-Deno.test("clients of a node without a replica wait for what comes to long values", async () => {
+Deno.test("blocking commands on a node without a replica wake up for writes to large collections", async () => {
   const { here, far } = await openedApart();
   await using _here = here;
   await using _far = far;
@@ -424,13 +424,17 @@ Deno.test("clients of a node without a replica wait for what comes to long value
   await client.call("XADD", "x", "1-1", "f", "x".repeat(200));
   const read = user.call("XREAD", "BLOCK", 0, "STREAMS", "x", "$");
   const taken = worker.call("BLPOP", "l", 0);
-  await until("both wait", 5000, () => [...far.door.clients()].every(({ endWait }) => endWait));
+  await until(
+    "both clients are blocked",
+    5000,
+    () => [...far.door.clients()].every(({ endWait }) => endWait),
+  );
   await client.pipeline([["XADD", "x", "2-1", "f", "new"], ["RPUSH", "l", "y".repeat(200), "b"]]);
   assertEquals(await read, [["x", [["2-1", ["f", "new"]]]]]);
   assertEquals(await taken, ["l", "y".repeat(200)]);
 });
 
-Deno.test("a node without a replica appends to a long value that has become short", async () => {
+Deno.test("a node without a replica appends to a large collection that would fit in one value", async () => {
   const { here, far } = await openedApart();
   await using _here = here;
   await using _far = far;

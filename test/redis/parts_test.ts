@@ -5,7 +5,7 @@ import { failureReply } from "../../src/redis/errors.ts";
 import { decimalOf, decimalSum } from "../../src/redis/commands/decimal.ts";
 import { matcherOf, prefixOf } from "../../src/redis/patterns.ts";
 
-Deno.test("patterns of keys", () => {
+Deno.test("glob patterns match wildcards, character classes and escapes", () => {
   const cases: [string, string[], string[]][] = [
     ["*", ["", "a"], []],
     ["h?llo", ["hello", "h*llo"], ["hllo", "heello"]],
@@ -27,18 +27,18 @@ Deno.test("patterns of keys", () => {
   }
 });
 
-Deno.test("a pattern of many stars takes no more than its length times the text's", () => {
+Deno.test("a pattern with many stars does not backtrack exponentially", () => {
   const matches = matcherOf("a*".repeat(2000) + "b");
   const startedMs = performance.now();
   assertEquals(matches("a".repeat(20_000)), false);
   assert(performance.now() - startedMs < 2000);
 });
 
-Deno.test("what all matches begin with", () => {
+Deno.test("the literal prefix of a pattern ends at its first wildcard", () => {
   assertEquals(["a:*", "a\\*b?", "[ab]", "abc"].map(prefixOf), ["a:", "a*b", "", "abc"]);
 });
 
-Deno.test("sums of numbers with a fraction are exact, to 17 places", () => {
+Deno.test("decimal sums are exact to 17 places", () => {
   const cases: [string, string, string | undefined][] = [
     ["10.5", "0.1", "10.6"],
     ["10.6", "-5.6", "5"],
@@ -55,7 +55,7 @@ Deno.test("sums of numbers with a fraction are exact, to 17 places", () => {
   }
 });
 
-Deno.test("a write refused for lack of memory is answered in the words that clients of Redis know", () => {
+Deno.test("a write rejected for lack of memory returns Redis's OOM error", () => {
   const failure = { ok: false, code: "memory-full", outcome: "none", detail: "" } as const;
   assertEquals(
     failureReply(failure).text,
@@ -63,7 +63,7 @@ Deno.test("a write refused for lack of memory is answered in the words that clie
   );
 });
 
-Deno.test("a key that stays locked by a transaction is asked for again", () => {
+Deno.test("a key that stays locked by a transaction returns TRYAGAIN", () => {
   const failure = { ok: false, code: "busy", outcome: "none", detail: "a is locked" } as const;
   assertEquals(failureReply(failure).text, "TRYAGAIN a is locked");
 });

@@ -58,7 +58,7 @@ function encode(words: readonly string[]): string {
 
 const anyWord = fc.uint8Array({ maxLength: 40 }).map(latin1FromBytes);
 
-Deno.test("requests are the same however they are cut", () => {
+Deno.test("parsing does not depend on chunk boundaries", () => {
   const words = fc.array(anyWord, { minLength: 1, maxLength: 6 });
   const long = fc.integer({ min: 1, max: 5 * REDIS_READ_SIZE_BYTES_MIN }).map((
     length,
@@ -75,7 +75,7 @@ Deno.test("requests are the same however they are cut", () => {
   );
 });
 
-Deno.test("requests typed by hand: words, quotes, escapes", () => {
+Deno.test("inline requests support whitespace, quotes and escapes", () => {
   assertEquals(wordsIn('\r\n  \r\nSET a "two words"\r\nget\ta\n'), [["SET", "a", "two words"], [
     "get",
     "a",
@@ -86,7 +86,7 @@ Deno.test("requests typed by hand: words, quotes, escapes", () => {
   assertEquals(wordsIn("*0\r\n*-5\r\nPING\r\n"), [["PING"]]);
 });
 
-Deno.test("what is no request says what is wrong with it", () => {
+Deno.test("a malformed request throws a specific protocol error", () => {
   const cases: [string, string][] = [
     ["*1\r\n!3\r\nfoo\r\n", "expected '$', got '!'"],
     ["*99999999999\r\n", "invalid multibulk length"],
@@ -103,7 +103,7 @@ Deno.test("what is no request says what is wrong with it", () => {
   for (const [text, message] of cases) assertThrows(() => parse(text), ProtocolError, message);
 });
 
-Deno.test("a client that has not shown who it is may not send much", () => {
+Deno.test("an unauthenticated client has lower request size limits", () => {
   const stranger = () => Object.assign(new RequestParser(), { isStranger: true });
   const attempt = (text: string) => () => parse(text, undefined, stranger());
   assertThrows(attempt("*11\r\n"), ProtocolError, "unauthenticated multibulk length");
@@ -111,7 +111,7 @@ Deno.test("a client that has not shown who it is may not send much", () => {
   assertEquals(attempt(encode(["AUTH", "x".repeat(16384)]))().length, 1);
 });
 
-Deno.test("a request that is too long is marked, not kept, and the next one is whole", () => {
+Deno.test("an oversized request is flagged and discarded, and the next request parses correctly", () => {
   const parser = new RequestParser();
   const word = "x".repeat(1_000_000);
   const count = Math.ceil(REDIS_REQUEST_SIZE_BYTES_MAX / word.length) + 2;
@@ -124,7 +124,7 @@ Deno.test("a request that is too long is marked, not kept, and the next one is w
   assertEquals(next, { words: ["PING"], tooLong: false });
 });
 
-Deno.test("replies in both versions of the protocol", () => {
+Deno.test("every reply type is encoded in RESP2 and RESP3", () => {
   const cases: [Reply, string, string][] = [
     [OK, "+OK\r\n", "+OK\r\n"],
     ["a\r\nb", "$4\r\na\r\nb\r\n", "$4\r\na\r\nb\r\n"],
@@ -144,7 +144,7 @@ Deno.test("replies in both versions of the protocol", () => {
   }
 });
 
-Deno.test("gathered replies come out as they went in, any bytes of any length", () => {
+Deno.test("the reply buffer preserves arbitrary bytes of any length", () => {
   const buffer = new ReplyBuffer();
   const bytes = latin1FromBytes(Uint8Array.from({ length: 256 }, (_, i) => i));
   for (const texts of [["short", bytes], ["x".repeat(10_000), bytes.repeat(3000), "end", bytes]]) {

@@ -26,7 +26,7 @@ const CASES: [string[], string, number][] = [
 ];
 
 for (const [kind, documentBytes] of [["short", 1000], ["long", 0]]) {
-  Deno.test(`times to live in a transaction count from its commit: ${kind} collections`, async () => {
+  Deno.test(`TTLs in a transaction count from its commit: ${kind} collections`, async () => {
     for (const [commands, key, ttlMs] of CASES) {
       await using test = await TestDoor.open();
       test.door.encodings.set("structure-max-document-bytes", String(documentBytes));

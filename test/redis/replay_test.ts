@@ -20,7 +20,7 @@ function replayNextWrite({ node }: TestDoor, meanwhile = async () => {}): void {
 
 const LONG = "v".repeat(5000);
 
-Deno.test("reads beside a replayed write return the values that they read", async () => {
+Deno.test("reads batched with a replayed write return the values that they read", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   await client.pipeline([["SET", "long", LONG, "PX", 5000], ["HSET", "h", "f", 1]]);
@@ -34,7 +34,7 @@ Deno.test("reads beside a replayed write return the values that they read", asyn
   );
 });
 
-Deno.test("a replayed read returns the value of its moment if the key has changed since", async () => {
+Deno.test("a replayed read returns the original value if the key has changed since", async () => {
   await using test = await TestDoor.open();
   const [client, other] = [await test.client(), await test.client()];
   await client.call("SET", "k", "old");
@@ -47,7 +47,7 @@ Deno.test("a replayed read returns the value of its moment if the key has change
   assertEquals(await replies(client, "SET k a", "GET k", "SET k b"), ["OK", "a", "OK"]);
 });
 
-Deno.test("a replayed read whose value is gone fails alone, and never answers nil", async () => {
+Deno.test("a replayed read whose value is lost returns UNKNOWN instead of nil, and other commands succeed", async () => {
   await using test = await TestDoor.open();
   const [client, other] = [await test.client(), await test.client()];
   await client.call("SET", "k", LONG);

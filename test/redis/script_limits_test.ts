@@ -86,7 +86,7 @@ Deno.test("the scripts of a transaction share the time limit", async () => {
   assertEquals(await client.call("GET", "n"), "300");
 });
 
-Deno.test("the event loop gets a turn between long scripts, however they arrive", async (t) => {
+Deno.test("the server yields to the event loop between slow scripts", async (t) => {
   const clock = new HandClock();
   await using test = await TestDoor.open({ clock, cpuSeconds: undefined });
   const clients = await Promise.all([0, 1, 2].map(() => test.client()));
@@ -141,7 +141,7 @@ Deno.test("a script's reply is rejected as soon as it exceeds the reply limit", 
   ) assertStringIncludes(await failureOf(client, script), "the limit of 75497472 bytes");
 });
 
-Deno.test("what a script copies out of the interpreter counts against its memory", async () => {
+Deno.test("data that a script copies out of the interpreter counts against its memory limit", async () => {
   await using test = await TestDoor.open({ clock: new HandClock() });
   const client = await test.client();
   for (
@@ -206,7 +206,7 @@ Deno.test("a token that floods the script cache evicts only its own scripts", ()
   assertEquals(displaced, []);
 });
 
-Deno.test("a token that fills the script cache yields half of it, and that is reported", () => {
+Deno.test("a token that fills the script cache loses half of it to another, and evictions are reported", () => {
   const { cache, displaced } = openCache();
   const numbers = Array.from({ length: REDIS_SCRIPTS_MAX }, (_, i) => i);
   for (const i of numbers) cache.add(`ann${i}`, "ann");

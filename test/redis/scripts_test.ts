@@ -14,7 +14,7 @@ async function errorOf(promise: Promise<unknown>): Promise<string> {
 const evaluate = (client: TestClient, script: string, ...keys: string[]) =>
   client.call("EVAL", script, keys.length, ...keys);
 
-Deno.test("what a script reads and writes is one step, however many run at once", async () => {
+Deno.test("concurrent scripts read and write atomically", async () => {
   await using test = await TestDoor.open();
   const clients = await Promise.all(Array.from({ length: 10 }, () => test.client()));
   const script = `local n = tonumber(redis.call("get", KEYS[1]) or "0")
@@ -29,7 +29,7 @@ Deno.test("what a script reads and writes is one step, however many run at once"
   assertEquals(await clients[0].call("GET", "n"), "400");
 });
 
-Deno.test("a script that another writer overtook runs again on what that one left", async () => {
+Deno.test("a script that conflicts with another write is retried on the new value", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const { write } = test.node;
@@ -52,14 +52,14 @@ Deno.test("a script that another writer overtook runs again on what that one lef
   assertEquals(await client.call("GET", "b"), "7");
 });
 
-Deno.test("a script may use keys that it was not told of", async () => {
+Deno.test("a script may access undeclared keys", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   await client.pipeline([["SET", "a", "b"], ["SET", "b", "c"]]);
   assertEquals(await evaluate(client, `return redis.call("get", redis.call("get", "a"))`), "c");
 });
 
-Deno.test("scripts that run together learn of their keys together", async () => {
+Deno.test("pipelined scripts fetch their undeclared keys in one batch", async () => {
   await using test = await TestDoor.open({ clock: new HandClock() });
   test.node.isLeader = false;
   const client = await test.client();
@@ -79,7 +79,7 @@ Deno.test("scripts that run together learn of their keys together", async () => 
   assertEquals(looks, 2);
 });
 
-Deno.test("a script that goes on for ever, or takes all memory, is ended, and has done nothing", async () => {
+Deno.test("a script that loops forever or exhausts memory is aborted without effect", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   for (
@@ -99,7 +99,7 @@ Deno.test("a script that goes on for ever, or takes all memory, is ended, and ha
   }
 });
 
-Deno.test("a script changes nothing that the next one finds", async () => {
+Deno.test("a script cannot change the environment of later scripts", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   for (
@@ -128,7 +128,7 @@ Deno.test("a script changes nothing that the next one finds", async () => {
   }
 });
 
-Deno.test("numbers, errors and libraries are those of Redis", async () => {
+Deno.test("numbers, errors and libraries behave as in Redis", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const expected = {
@@ -164,7 +164,7 @@ Deno.test("numbers, errors and libraries are those of Redis", async () => {
   );
 });
 
-Deno.test("EVALSHA runs what the node remembers", async () => {
+Deno.test("EVALSHA runs a cached script until SCRIPT FLUSH", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const digest = await client.call("SCRIPT", "LOAD", "return ARGV[1]") as string;
@@ -177,7 +177,7 @@ Deno.test("EVALSHA runs what the node remembers", async () => {
   );
 });
 
-Deno.test("a script too large to be compiled is refused, and the connection goes on", async () => {
+Deno.test("a script too large to compile is rejected, and the connection stays usable", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const large = `return {${"'',".repeat(5_000_000)}}`;
@@ -186,7 +186,7 @@ Deno.test("a script too large to be compiled is refused, and the connection goes
   assertEquals(await evaluate(client, "return 1"), 1);
 });
 
-Deno.test("scripts are part of transactions", async () => {
+Deno.test("a script can run inside a transaction", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const script = `return redis.call("incrby", KEYS[1], ARGV[1])`;
@@ -200,7 +200,7 @@ Deno.test("scripts are part of transactions", async () => {
   assertEquals(all.at(-1), ["OK", 6, "6"]);
 });
 
-Deno.test("a script may do what its client may", async () => {
+Deno.test("a script runs with its client's permissions", async () => {
   const reader: Principal = {
     name: "bob",
     roles: new Set(["read"]),

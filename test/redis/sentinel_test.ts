@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { replies } from "./client.ts";
 import { TestDoor } from "./harness.ts";
 
-Deno.test("a node names its advertised address as the master of any name", async () => {
+Deno.test("a node reports its advertised address for any master name", async () => {
   await using test = await TestDoor.open();
   const client = await test.client({ isStrict: true });
   for (

@@ -11,7 +11,7 @@ function shown(reply: unknown): unknown {
   return reply instanceof ServerError ? reply.message : reply;
 }
 
-Deno.test("commands take keys of several partitions, each in one step", async () => {
+Deno.test("multi-key commands work across partitions", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const cases: [(string | number)[], unknown][] = [
@@ -40,7 +40,7 @@ Deno.test("commands take keys of several partitions, each in one step", async ()
   }
 });
 
-Deno.test("a transaction changes keys of several partitions, or none if a watched one has changed", async () => {
+Deno.test("a cross-partition transaction commits, or aborts if a watched key has changed", async () => {
   await using test = await TestDoor.open();
   const [client, other] = [await test.client(), await test.client()];
   await client.pipeline([["SET", "a", 10], ["SET", "far", 0]]);
@@ -57,7 +57,7 @@ Deno.test("a transaction changes keys of several partitions, or none if a watche
   assertEquals((await client.pipeline(mixed)).at(-1), [1, 6, 1]);
 });
 
-Deno.test("a script reaches keys of other partitions, named or not", async () => {
+Deno.test("a script accesses declared and undeclared keys of other partitions", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const move = "redis.call('DECRBY', KEYS[1], 1) return redis.call('INCRBY', KEYS[2], 1)";
@@ -68,7 +68,7 @@ Deno.test("a script reaches keys of other partitions, named or not", async () =>
   assertEquals(await client.call("MGET", "a", "far", "far-x"), ["4", "1", "5"]);
 });
 
-Deno.test("what several partitions do together has its place in a pipeline", async () => {
+Deno.test("a cross-partition command keeps its order in a pipeline", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const replies = await client.pipeline([
@@ -81,7 +81,7 @@ Deno.test("what several partitions do together has its place in a pipeline", asy
   assertEquals(replies, ["OK", "OK", "OK", 2, 0]);
 });
 
-Deno.test("what follows a refused step over several partitions is refused, too", async () => {
+Deno.test("commands pipelined after a rejected cross-partition command are rejected too", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   await client.call("SET", "a", 1);
@@ -91,7 +91,7 @@ Deno.test("what follows a refused step over several partitions is refused, too",
   assertEquals(await client.call("MGET", "a", "far"), ["1", null]);
 });
 
-Deno.test("clients for clusters can't use keys of several partitions together", async () => {
+Deno.test("cross-partition requests return CROSSSLOT in cluster mode", async () => {
   await using test = await TestDoor.open();
   const client = await test.client({ isStrict: true });
   const script = "return redis.call('GET', KEYS[1]) or redis.call('INCR', 'far')";
@@ -107,7 +107,7 @@ Deno.test("clients for clusters can't use keys of several partitions together", 
   assertEquals(codes, ["CROSSSLOT", "CROSSSLOT", "OK", "QUEUED", "QUEUED", "CROSSSLOT"]);
 });
 
-Deno.test("what a client sends at once shares a step, and its keys are learnt at once", async () => {
+Deno.test("pipelined cross-partition scripts share transactions and snapshot reads", async () => {
   await using test = await TestDoor.open({ clock: new HandClock() });
   const client = await test.client();
   const calls = { readSnapshot: 0, transact: 0 };
@@ -129,7 +129,7 @@ Deno.test("what a client sends at once shares a step, and its keys are learnt at
   assert(calls.readSnapshot <= 2 * calls.transact, `${calls.readSnapshot} reads`);
 });
 
-Deno.test("a pipeline runs every command after long reads and a cross-partition command", async () => {
+Deno.test("a pipeline runs every command after large reads and a cross-partition command", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const long = "x".repeat(600_000);

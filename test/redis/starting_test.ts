@@ -24,7 +24,7 @@ class StartingNode extends LimitingNode {
   }
 }
 
-Deno.test("what comes before the map is known goes to the partitions of its keys", async () => {
+Deno.test("commands that arrive before the partition map are routed to the correct partitions", async () => {
   const node = new StartingNode();
   await using test = await TestDoor.open({ service: node });
   const clients = [await test.client(), await test.client()];
@@ -33,7 +33,7 @@ Deno.test("what comes before the map is known goes to the partitions of its keys
   assertEquals(await Promise.all([near.call("GET", "near"), far.call("GET", "far")]), ["1", "1"]);
 });
 
-Deno.test("without a map what is about keys is refused, and the rest answered", async () => {
+Deno.test("without a partition map, data commands return CLUSTERDOWN and connection commands succeed", async () => {
   const node = new StartingNode();
   node.comes = false;
   await using test = await TestDoor.open({ service: node });

@@ -19,7 +19,7 @@ import { TestDoor } from "./harness.ts";
 
 const GREATEST = "18446744073709551615";
 
-Deno.test("ids are compared as pairs of numbers, and have neighbours", () => {
+Deno.test("stream IDs compare as pairs of integers and have a successor and predecessor", () => {
   const number = fc.oneof(fc.bigInt(0n, 20n), fc.bigInt(0n, 2n ** 64n - 1n));
   const pair = fc.tuple(number, number);
   fc.assert(
@@ -38,7 +38,7 @@ Deno.test("ids are compared as pairs of numbers, and have neighbours", () => {
   assertEquals([idBefore("0-0"), idAfter(`${GREATEST}-${GREATEST}`)], [undefined, undefined]);
 });
 
-Deno.test("a stream's document is JSON in UTF-8, and is read as it was written", () => {
+Deno.test("a stream round-trips through a UTF-8 JSON document", () => {
   const text = fc.uint8Array({ maxLength: 6 }).map(latin1FromBytes);
   const record = fc.array(fc.tuple(text, text), { minLength: 1, maxLength: 3 });
   fc.assert(
@@ -63,7 +63,7 @@ Deno.test("a stream's document is JSON in UTF-8, and is read as it was written",
   );
 });
 
-Deno.test("people find entries, groups and what is pending in the document", async () => {
+Deno.test("the document lists entries, groups and pending entries in readable form", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   await test.setTime(client, 5000);
@@ -94,7 +94,7 @@ Deno.test("people find entries, groups and what is pending in the document", asy
   });
 });
 
-Deno.test("a document that is no stream is refused, and stays", async () => {
+Deno.test("a malformed stream document is rejected and left unchanged", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const whole = {
@@ -149,7 +149,7 @@ Deno.test("a document that is no stream is refused, and stays", async () => {
   }
 });
 
-Deno.test("of a long document only what has changed is written", async () => {
+Deno.test("an update to a large stream document is written as a splice", async () => {
   await using test = await TestDoor.open();
   test.node.level = Level.Calls; // At later levels, the stream would be a large collection.
   const client = await test.client();

@@ -11,7 +11,7 @@ function named(reply: unknown): Record<string, unknown> {
   return Object.fromEntries(list.flatMap((name, i) => i % 2 === 0 ? [[name, list[i + 1]]] : []));
 }
 
-Deno.test("consumers of a group share the entries, and each sees its own again", async () => {
+Deno.test("consumers of a group split the entries, and each can reread its pending entries", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   await replies(
@@ -49,7 +49,7 @@ Deno.test("consumers of a group share the entries, and each sees its own again",
   );
 });
 
-Deno.test("entries that one consumer leaves are claimed by another", async () => {
+Deno.test("a consumer can claim another consumer's idle entries", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   await test.setTime(client, 1000);
@@ -94,7 +94,7 @@ Deno.test("entries that one consumer leaves are claimed by another", async () =>
   );
 });
 
-Deno.test("groups are made, set back and removed, and know how much is left", async () => {
+Deno.test("groups can be created, rewound and destroyed, and report their lag", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   await assertRejects(

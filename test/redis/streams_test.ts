@@ -11,7 +11,7 @@ async function errorOf(promise: Promise<unknown>): Promise<string> {
 
 const GREATEST = "18446744073709551615";
 
-Deno.test("ids follow the time, and never run back", async () => {
+Deno.test("generated stream IDs follow the clock and never decrease", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   await test.setTime(client, 1000);
@@ -57,7 +57,7 @@ Deno.test("ids follow the time, and never run back", async () => {
   );
 });
 
-Deno.test("ranges take both ends, leave them out, and run both ways", async () => {
+Deno.test("ranges support inclusive and exclusive bounds in both directions", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   await replies(client, ...["1-1", "1-2", "2-1", "3-0"].map((id) => `XADD s ${id} f ${id}`));
@@ -80,7 +80,7 @@ Deno.test("ranges take both ends, leave them out, and run both ways", async () =
   );
 });
 
-Deno.test("old entries are trimmed by number or id, whole hundreds of them with ~", async () => {
+Deno.test("streams are trimmed by length or ID, and in multiples of 100 with ~", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const adding = Array.from({ length: 250 }, (_, i) => `XADD s ${i + 1} n ${i}`);
@@ -116,7 +116,7 @@ Deno.test("old entries are trimmed by number or id, whole hundreds of them with 
   );
 });
 
-Deno.test("a stream is copied, renamed, expired and found as other keys are", async () => {
+Deno.test("generic key commands work on streams", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const seen = await replies(
@@ -143,7 +143,7 @@ Deno.test("a stream is copied, renamed, expired and found as other keys are", as
   ]);
 });
 
-Deno.test("streams are part of transactions and scripts, where nothing waits", async () => {
+Deno.test("stream commands run in transactions and scripts without blocking", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   await test.setTime(client, 9);
@@ -173,7 +173,7 @@ Deno.test("streams are part of transactions and scripts, where nothing waits", a
   );
 });
 
-Deno.test("a client of version 3 gets maps", async () => {
+Deno.test("XREAD and XINFO return maps in RESP3", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   await client.call("HELLO", 3);

@@ -26,7 +26,7 @@ const text = fc.oneof(
   fc.string({ unit: "binary", maxLength: 8 }).map((one) => latin1FromBytes(utf8Bytes(one))),
 );
 
-Deno.test("structures keep any bytes, in a document that is JSON in UTF-8", () => {
+Deno.test("collections of arbitrary bytes round-trip through UTF-8 JSON", () => {
   fc.assert(
     fc.property(
       fc.uniqueArray(text, { maxLength: 8 }),
@@ -54,7 +54,7 @@ Deno.test("structures keep any bytes, in a document that is JSON in UTF-8", () =
   );
 });
 
-Deno.test("documents that other doors write are read as their types say", () => {
+Deno.test("documents written through other frontends are decoded by their collection type", () => {
   const read = (document: string) =>
     Object.fromEntries(decodeStructure("hash", latin1FromBytes(utf8Bytes(document))) ?? []);
   const euro = latin1FromBytes(utf8Bytes("€"));
@@ -73,7 +73,7 @@ Deno.test("documents that other doors write are read as their types say", () => 
   ]);
 });
 
-Deno.test("a key is one value, whose type tells what it holds", async () => {
+Deno.test("an inline collection is one value whose content type identifies its Redis type", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   await client.call("HSET", "h", "name", "ann", "city", "Köln");
@@ -92,7 +92,7 @@ Deno.test("a key is one value, whose type tells what it holds", async () => {
   assertEquals(await client.call("MGET", "h", "t"), [null, "1"]);
 });
 
-Deno.test("many clients change one structure, and nothing is lost", async () => {
+Deno.test("concurrent updates to one collection are not lost", async () => {
   await using test = await TestDoor.open();
   const clients = await Promise.all(Array.from({ length: 20 }, () => test.client()));
   await Promise.all(clients.map((client, i) =>
@@ -110,7 +110,7 @@ Deno.test("many clients change one structure, and nothing is lost", async () => 
   }
 });
 
-Deno.test("without long values a structure that would be too long is refused, and what came with it is done", async () => {
+Deno.test("before large collections are enabled, an oversized write fails without affecting its batch", async () => {
   await using test = await TestDoor.open();
   test.node.level = Level.Calls;
   const client = await test.client();
@@ -130,7 +130,7 @@ Deno.test("without long values a structure that would be too long is refused, an
   ]);
 });
 
-Deno.test("a transaction sees what it has done to structures, and their times to live stay", async () => {
+Deno.test("a transaction reads its own writes to a collection and preserves the TTL", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   await client.pipeline([["ZADD", "z", 1, "a", 2, "b"], ["EXPIRE", "z", 100], ["MULTI"]]);
@@ -149,7 +149,7 @@ Deno.test("a transaction sees what it has done to structures, and their times to
   assertEquals(await client.call("TTL", "z"), 100);
 });
 
-Deno.test("a command that fails by a fault of the program takes no other with it", async () => {
+Deno.test("an internal error in one command does not fail the rest of its batch", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const [caller] = [...test.door.clients()];
@@ -174,7 +174,7 @@ Deno.test("a command that fails by a fault of the program takes no other with it
   ]);
 });
 
-Deno.test("SORT orders members by what they are, or by what other keys hold for them", async () => {
+Deno.test("SORT orders members by value or by external keys", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   await client.pipeline([
@@ -204,7 +204,7 @@ Deno.test("SORT orders members by what they are, or by what other keys hold for 
   ]);
 });
 
-Deno.test("numbers that are none, or infinite, count as with Redis", async () => {
+Deno.test("NaN, infinity and unusual number strings are handled as in Redis", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   await client.pipeline([
@@ -229,7 +229,7 @@ Deno.test("numbers that are none, or infinite, count as with Redis", async () =>
   assertEquals(await client.call("ZADD", "b", "NX", "INCR", "-inf", "m"), null);
 });
 
-Deno.test("what another door writes to a structure is seen by the next command", async () => {
+Deno.test("the next command sees a write to a collection through another frontend", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   await client.call("HSET", "h", "a", 1);

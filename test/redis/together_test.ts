@@ -13,7 +13,7 @@ function shown(replies: readonly unknown[]): unknown[] {
 const PLACES = [["a leader", true], ["another node", false]] as const;
 
 for (const [place, isLeader] of PLACES) {
-  Deno.test(`strings, structures, transactions and scripts share a transaction at ${place}`, async () => {
+  Deno.test(`strings, collections, transactions and scripts share a transaction at ${place}`, async () => {
     await using test = await TestDoor.open({ clock: new HandClock() });
     test.node.isLeader = isLeader;
     const client = await test.client();
@@ -52,7 +52,7 @@ for (const [place, isLeader] of PLACES) {
     assertEquals(await client.call("MGET", "s", "far", "a"), ["20", "19", null]);
   });
 
-  Deno.test(`a transaction that a watched key calls off does nothing, at ${place}`, async () => {
+  Deno.test(`a transaction aborted by a watched key has no effect at ${place}`, async () => {
     await using test = await TestDoor.open();
     test.node.isLeader = isLeader;
     const [client, other] = [await test.client(), await test.client()];
@@ -70,7 +70,7 @@ for (const [place, isLeader] of PLACES) {
   });
 }
 
-Deno.test("transactions of plain commands share a transaction of the store", async () => {
+Deno.test("pipelined MULTI blocks of simple commands share a store transaction", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const one = [["MULTI"], ["INCR", "a"], ["INCR", "b"], ["EXEC"]];
@@ -79,7 +79,7 @@ Deno.test("transactions of plain commands share a transaction of the store", asy
   assert(test.node.writes.length < 5, `${test.node.writes.length} transactions`);
 });
 
-Deno.test("a transaction or a script may look at thousands of keys, and change them", async () => {
+Deno.test("a transaction or script may read and write thousands of keys", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const users = Array.from({ length: 3000 }, (_, i) => ["HSET", `user:${i}`, "name", "ann"]);
@@ -100,7 +100,7 @@ Deno.test("a transaction or a script may look at thousands of keys, and change t
   assertEquals(await client.call("DBSIZE"), 0);
 });
 
-Deno.test("a group of unknown fate is not carried out a second time", async () => {
+Deno.test("a batch with an unknown outcome is not executed again", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   await client.call("RPUSH", "jobs", "a", "b", "c");
@@ -115,7 +115,7 @@ Deno.test("a group of unknown fate is not carried out a second time", async () =
   assertEquals(await client.call("LRANGE", "jobs", 0, -1), ["b", "c"]);
 });
 
-Deno.test("a leader that others have replaced calls no full queue empty", async () => {
+Deno.test("a deposed leader does not report a non-empty queue as empty", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const before = test.node.applied(test.node.partitionOf("jobs"))!;
@@ -130,7 +130,7 @@ Deno.test("a leader that others have replaced calls no full queue empty", async 
   );
 });
 
-Deno.test("a replica that is a little late decides as the leader would, and needs no second try", async () => {
+Deno.test("a slightly lagging replica returns the leader's results without retrying", async () => {
   await using test = await TestDoor.open();
   const { node } = test;
   const client = await test.client();
@@ -158,7 +158,7 @@ Deno.test("a replica that is a little late decides as the leader would, and need
   assertEquals(node.writes.length, 90);
 });
 
-Deno.test("a group that takes long is cut, so that others get their turn", async () => {
+Deno.test("a batch that exceeds its time limit is split", async () => {
   const clock = new HandClock();
   await using test = await TestDoor.open({ clock });
   await test.client();
@@ -179,7 +179,7 @@ Deno.test("a group that takes long is cut, so that others get their turn", async
 });
 
 for (const [place, isLeader] of PLACES) {
-  Deno.test(`a locked key holds up those who want it, and nobody else, at ${place}`, async () => {
+  Deno.test(`a locked key blocks only the clients that access it at ${place}`, async () => {
     await using test = await TestDoor.open();
     test.node.isLeader = isLeader;
     const clients = await Promise.all(Array.from({ length: 8 }, () => test.client()));
@@ -207,7 +207,7 @@ for (const [place, isLeader] of PLACES) {
     assertEquals(
       await clients[4].call("EXISTS", "after"),
       0,
-      "what one client sends keeps its order",
+      "a client's commands run in order",
     );
     test.node.applyAlone({ kind: "settle", attempt, commits: false });
     await Promise.all(waiting);

@@ -11,7 +11,7 @@ async function infoOf(client: TestClient, section: string): Promise<Record<strin
   return Object.fromEntries(lines.map((line) => line.split(":")));
 }
 
-Deno.test("INFO counts the keys of each database, what was read and found, and rates", async () => {
+Deno.test("INFO reports keys per database, hits, misses and rates", async () => {
   const clock = new HandClock();
   await using test = await TestDoor.open({ clock });
   const client = await test.client();
@@ -32,7 +32,7 @@ Deno.test("INFO counts the keys of each database, what was read and found, and r
   });
 });
 
-Deno.test("clients keep their numbers when counting begins anew", async () => {
+Deno.test("client IDs stay unique after CONFIG RESETSTAT", async () => {
   await using test = await TestDoor.open();
   const [client, other] = [await test.client(), await test.client()];
   assertEquals(await client.call("CONFIG", "RESETSTAT"), "OK");
@@ -42,12 +42,12 @@ Deno.test("clients keep their numbers when counting begins anew", async () => {
   assertEquals((await infoOf(client, "stats")).total_connections_received, "1");
 });
 
-Deno.test("CLIENT LIST has all fields, and tells those who listen from the others", async () => {
+Deno.test("CLIENT LIST has all of Redis's fields and distinguishes subscribers", async () => {
   await using test = await TestDoor.open();
   const [client, other, listener] = [await test.client(), await test.client(), await test.client()];
   listener.send("SUBSCRIBE a b\r\n");
   await until(
-    "it listens",
+    "the client is subscribed",
     2000,
     async () => String(await client.call("CLIENT", "LIST", "TYPE", "pubsub")).includes(" sub=2 "),
   );
@@ -70,10 +70,14 @@ Deno.test("CLIENT LIST has all fields, and tells those who listen from the other
   assertEquals(await client.call("CLIENT", "KILL", "TYPE", "normal"), 1);
   assertEquals(await client.call("PUBLISH", "a", "still there"), 1);
   assertEquals(await client.call("CLIENT", "KILL", "TYPE", "pubsub"), 1);
-  await until("it is gone", 2000, async () => await client.call("PUBLISH", "a", "x") === 0);
+  await until(
+    "the subscriber is disconnected",
+    2000,
+    async () => await client.call("PUBLISH", "a", "x") === 0,
+  );
 });
 
-Deno.test("COMMAND tells clients of clusters how to ask all nodes", async () => {
+Deno.test("COMMAND INFO reports routing tips and ACL categories", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const told = await client.call("COMMAND", "INFO", "dbsize", "blpop") as unknown[][];
@@ -81,7 +85,7 @@ Deno.test("COMMAND tells clients of clusters how to ask all nodes", async () => 
   assertEquals((told[1][6] as string[]).includes("@blocking"), true);
 });
 
-Deno.test("what EXEC makes of mistakes before it depends on when they show", async () => {
+Deno.test("EXEC with wrong arguments aborts a transaction, but a nested MULTI or WATCH does not", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const last = async (...requests: string[]) => {
@@ -100,7 +104,7 @@ Deno.test("what EXEC makes of mistakes before it depends on when they show", asy
   assertEquals(await last("MULTI", "MULTI", "WATCH a", "SET a 1", "EXEC"), ["OK"]);
 });
 
-Deno.test("numbers with a fraction are read as in Redis", async () => {
+Deno.test("floating-point arguments are parsed as in Redis", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   assertEquals(await client.call("INCRBYFLOAT", "f", "0x10"), "16");
@@ -112,7 +116,7 @@ Deno.test("numbers with a fraction are read as in Redis", async () => {
   }
 });
 
-Deno.test("an option of the expiry may stand there twice: the later one counts", async () => {
+Deno.test("an expiry option may be repeated, and the last value wins", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   assertEquals(await client.call("SET", "a", 1, "EX", 0, "NX", "EX", 20), "OK");

@@ -20,12 +20,12 @@ async function caching(test: TestDoor, ...options: (string | number)[]): Promise
  * Waits for the expected push messages, and asserts that no others arrive before a PING returns.
  */
 async function told(client: TestClient, expected: Received[][]): Promise<void> {
-  await until("all is told", 2000, () => client.pushes.length >= expected.length);
+  await until("all pushes arrive", 2000, () => client.pushes.length >= expected.length);
   await client.call("PING");
   assertEquals(client.pushes.splice(0), expected);
 }
 
-Deno.test("a client is told once of each key that it has read", async () => {
+Deno.test("a client receives one invalidation for each key that it has read", async () => {
   await using test = await TestDoor.open();
   const [client, other] = [await caching(test), await test.client()];
   await other.call("MSET", "a", 1, "b", 1, "c", 1);
@@ -54,7 +54,7 @@ Deno.test("a client is told once of each key that it has read", async () => {
   await told(client, []);
 });
 
-Deno.test("who asks after all others have left is told like them", async () => {
+Deno.test("tracking works for a new client after all earlier clients have stopped tracking", async () => {
   await using test = await TestDoor.open();
   const other = await test.client();
   const { events } = test.node;
@@ -74,7 +74,7 @@ Deno.test("who asks after all others have left is told like them", async () => {
   }
 });
 
-Deno.test("a key that changes while it is read is told of after the answer", async () => {
+Deno.test("a key that changes during a read is invalidated after the reply", async () => {
   await using test = await TestDoor.open();
   const [client, other] = [await caching(test), await test.client()];
   const { readMany } = test.node;
@@ -89,11 +89,11 @@ Deno.test("a key that changes while it is read is told of after the answer", asy
   const reply = client.call("GET", "a").then((value) => order.push(value));
   await reply;
   assertEquals(order, [null]);
-  await until("it is told", 2000, () => client.pushes.length > 0);
+  await until("the invalidation arrives", 2000, () => client.pushes.length > 0);
   assertEquals(client.pushes.at(-1), ["invalidate", ["a"]]);
 });
 
-Deno.test("OPTIN, OPTOUT, BCAST and REDIRECT", async () => {
+Deno.test("OPTIN, OPTOUT, BCAST and REDIRECT control which invalidations a client receives", async () => {
   await using test = await TestDoor.open();
   const other = await test.client();
   const optin = await caching(test, "OPTIN");
@@ -134,12 +134,12 @@ Deno.test("OPTIN, OPTOUT, BCAST and REDIRECT", async () => {
   await assertRejects(() => optout.call("CLIENT", "CACHING", "YES"), ServerError, "OPTIN mode");
 });
 
-Deno.test("who listens to a key, or for what happens to keys, is told of it", async () => {
+Deno.test("subscribers receive keyspace and keyevent notifications", async () => {
   await using test = await TestDoor.open();
   const [client, other] = [await test.client(), await test.client()];
   await client.call("HELLO", 3);
   client.send("SUBSCRIBE __keyspace@0__:a\r\nPSUBSCRIBE __keyevent@*__:expired *\r\n");
-  await until("it listens", 2000, () => client.pushes.length === 3);
+  await until("the client is subscribed", 2000, () => client.pushes.length === 3);
   client.pushes.splice(0);
   await other.pipeline([["SET", "a", 1], ["SET", "b", 1], ["LPUSH", "c", 1]]);
   await other.call("DEL", "a");
@@ -171,7 +171,7 @@ Deno.test("who listens to a key, or for what happens to keys, is told of it", as
   );
   assertEquals(await other.call("CONFIG", "SET", "notify-keyspace-events", ""), "OK");
   client.send("UNSUBSCRIBE\r\nPUNSUBSCRIBE\r\n");
-  await until("it has stopped", 2000, () => client.pushes.length >= 3);
+  await until("the client is unsubscribed", 2000, () => client.pushes.length >= 3);
 });
 
 Deno.test("CLIENT TRACKING OFF ends tracking in every mode", async () => {

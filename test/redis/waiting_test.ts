@@ -8,13 +8,13 @@ import { TestDoor } from "./harness.ts";
 
 /** Waits until exactly `count` clients are blocked. */
 function waiting(client: TestClient, count: number): Promise<void> {
-  return until(`${count} clients wait`, 5000, async () => {
+  return until(`${count} clients are blocked`, 5000, async () => {
     const info = String(await client.call("INFO", "clients"));
     return info.includes(`blocked_clients:${count}\r\n`);
   });
 }
 
-Deno.test("who waits is served in the order in which they came", async () => {
+Deno.test("blocked clients are served in FIFO order", async () => {
   await using test = await TestDoor.open();
   const [pusher, ...workers] = await Promise.all(Array.from({ length: 4 }, () => test.client()));
   const taken = [];
@@ -30,7 +30,7 @@ Deno.test("who waits is served in the order in which they came", async () => {
   assertEquals(await pusher.call("LRANGE", "jobs", 0, -1), ["d"]);
 });
 
-Deno.test("many workers and many jobs: each job is taken once", async () => {
+Deno.test("concurrent blocked workers pop each job exactly once", async () => {
   await using test = await TestDoor.open();
   const pusher = await test.client();
   const jobs = Array.from({ length: 300 }, (_, i) => `job${i}`);
@@ -56,7 +56,7 @@ Deno.test("many workers and many jobs: each job is taken once", async () => {
   assertEquals(await pusher.call("EXISTS", "jobs"), 0);
 });
 
-Deno.test("a wait ends with its time, and leaves nothing behind", async () => {
+Deno.test("a blocking command that has timed out consumes no later element", async () => {
   await using test = await TestDoor.open();
   const [client, other] = [await test.client(), await test.client()];
   assertEquals(await client.call("BLPOP", "none", 0.01), null);
@@ -70,7 +70,7 @@ Deno.test("a wait ends with its time, and leaves nothing behind", async () => {
   }
 });
 
-Deno.test("sorted sets are waited for, too", async () => {
+Deno.test("blocking pops work on sorted sets", async () => {
   await using test = await TestDoor.open();
   const [client, other] = [await test.client(), await test.client()];
   const lowest = client.call("BZPOPMIN", "first", "second", 0);
@@ -83,7 +83,7 @@ Deno.test("sorted sets are waited for, too", async () => {
   ]);
 });
 
-Deno.test("what was sent before a wait is answered, what follows waits", async () => {
+Deno.test("a blocking command delays later commands but not earlier replies", async () => {
   await using test = await TestDoor.open();
   const [client, other] = [await test.client(), await test.client()];
   const replies = ["SET before 1", "BRPOP jobs 0", "GET before"].map((line) => {
@@ -98,7 +98,7 @@ Deno.test("what was sent before a wait is answered, what follows waits", async (
   assertEquals(await Promise.all([...replies, last]), ["OK", ["jobs", "x"], "1", 2]);
 });
 
-Deno.test("a client that has gone takes nothing", async () => {
+Deno.test("a disconnected client consumes no element", async () => {
   await using test = await TestDoor.open();
   const [client, next, other] = [await test.client(), await test.client(), await test.client()];
   client.call("BLPOP", "jobs", 0).catch(() => {});
@@ -111,7 +111,7 @@ Deno.test("a client that has gone takes nothing", async () => {
   assertEquals(await taken, ["jobs", "x"]);
 });
 
-Deno.test("a key of another type: refused at first, passed over while waiting", async () => {
+Deno.test("a key of the wrong type fails a new blocking command but is ignored once it blocks", async () => {
   await using test = await TestDoor.open();
   const [client, other] = [await test.client(), await test.client()];
   await other.call("SET", "k", "text");
@@ -126,7 +126,7 @@ Deno.test("a key of another type: refused at first, passed over while waiting", 
   assertEquals(await taken, ["k", "x"]);
 });
 
-Deno.test("what one client can't take, the next one gets", async () => {
+Deno.test("an element goes to the next blocked client if the first client's command fails", async () => {
   await using test = await TestDoor.open();
   const [client, next, other] = [await test.client(), await test.client(), await test.client()];
   await other.call("SET", "text", "no list");
@@ -139,7 +139,7 @@ Deno.test("what one client can't take, the next one gets", async () => {
   assertEquals(await taken, "x");
 });
 
-Deno.test("who takes from one key leaves the others to the next", async () => {
+Deno.test("clients blocked on several keys are served in order from the remaining elements", async () => {
   await using test = await TestDoor.open();
   const [other, ...clients] = await Promise.all(Array.from({ length: 4 }, () => test.client()));
   const taken = [];
@@ -151,7 +151,7 @@ Deno.test("who takes from one key leaves the others to the next", async () => {
   assertEquals(await Promise.all(taken), [["a", ["1"]], ["a", ["2", "3"]], ["b", ["4", "5"]]]);
 });
 
-Deno.test("in a transaction nothing waits", async () => {
+Deno.test("blocking commands do not block inside a transaction", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   const replies = await client.pipeline([
@@ -168,7 +168,7 @@ Deno.test("in a transaction nothing waits", async () => {
   assertEquals(String((refused.at(-1) as unknown[])[0]), "ServerError: ERR timeout is negative");
 });
 
-Deno.test("a wait is ended by CLIENT UNBLOCK, and by a node that stops", async () => {
+Deno.test("CLIENT UNBLOCK and node shutdown unblock a client", async () => {
   const test = await TestDoor.open();
   const [client, other] = [await test.client(), await test.client()];
   const id = await client.call("CLIENT", "ID") as number;
@@ -190,7 +190,7 @@ Deno.test("a wait is ended by CLIENT UNBLOCK, and by a node that stops", async (
   assertEquals(error.message.split(" ")[0], "UNBLOCKED");
 });
 
-Deno.test("all who wait for a stream by themselves get what comes, of a group one does", async () => {
+Deno.test("a new stream entry wakes every XREAD client but only one consumer per group", async () => {
   await using test = await TestDoor.open();
   const [other, ...clients] = await Promise.all(Array.from({ length: 6 }, () => test.client()));
   await other.pipeline([["XADD", "s", "1-0", "a", "old"], ["XGROUP", "CREATE", "s", "g", "$"]]);
@@ -216,7 +216,7 @@ Deno.test("all who wait for a stream by themselves get what comes, of a group on
   assertEquals(await clients[0].call("XREAD", "BLOCK", 1, "STREAMS", "s", "$"), null);
 });
 
-Deno.test("who waits for a group is told that the group or its stream has gone", async () => {
+Deno.test("a blocked XREADGROUP fails when its group or stream is removed", async () => {
   await using test = await TestDoor.open();
   const [other, ...clients] = await Promise.all(Array.from({ length: 3 }, () => test.client()));
   const ends = [["XGROUP", "DESTROY", "s", "g"], ["DEL", "s"], ["SET", "s", "text"]];

@@ -19,7 +19,7 @@ async function execute(client: TestClient, body: (string | number)[][]): Promise
 }
 
 for (const [name, body] of Object.entries(BODIES)) {
-  Deno.test(`a missing key that came and went since WATCH calls EXEC off: ${name}`, async () => {
+  Deno.test(`EXEC aborts if a watched missing key was created and deleted: ${name}`, async () => {
     await using test = await TestDoor.open();
     const [client, other] = [await test.client(), await test.client()];
     await client.call("WATCH", "lock");
@@ -40,7 +40,7 @@ for (const [name, body] of Object.entries(BODIES)) {
   });
 }
 
-Deno.test("a key that comes and goes while EXEC is on its way calls it off", async () => {
+Deno.test("EXEC aborts if a watched key is created and deleted while the commit is in flight", async () => {
   await using test = await TestDoor.open();
   const [client, other] = [await test.client(), await test.client()];
   await client.call("WATCH", "lock");
@@ -54,7 +54,7 @@ Deno.test("a key that comes and goes while EXEC is on its way calls it off", asy
   assertEquals(await client.call("GET", "mine"), null);
 });
 
-Deno.test("a key whose time was over at WATCH is not touched when it is removed", async () => {
+Deno.test("deleting a key that had expired before WATCH does not abort EXEC", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   await client.call("SET", "short", 1, "PX", 10);
@@ -64,7 +64,7 @@ Deno.test("a key whose time was over at WATCH is not touched when it is removed"
   assertEquals(await execute(client, BODIES.writes), true);
 });
 
-Deno.test("after a WATCH that was refused EXEC does nothing", async () => {
+Deno.test("EXEC aborts after a failed WATCH", async () => {
   await using test = await TestDoor.open();
   const client = await test.client();
   test.node.nextFailure = failureOf("no-leader");
@@ -109,7 +109,7 @@ Deno.test("EXEC is retried if only a key that is not watched has changed", async
   assertEquals((await client.pipeline([["MULTI"], ["INCR", "mine"], ["EXEC"]])).at(-1), [6]);
 });
 
-Deno.test("a change to a watched long value calls off an EXEC that shares its commit", async () => {
+Deno.test("a write to a watched large collection aborts an EXEC in the same batch", async () => {
   await using test = await TestDoor.open();
   test.door.encodings.set("structure-max-document-bytes", "0");
   const client = await test.client();

@@ -17,7 +17,7 @@ async function opened() {
   return { cluster, ports: cluster.nodes.map(({ redis }) => redis.plain) };
 }
 
-Deno.test("sessions, caches and limits by the libraries that keep them in Redis", async (t) => {
+Deno.test("session, cache, rate limit and lock libraries for Redis work unmodified", async (t) => {
   const { cluster, ports } = await opened();
   await using _ = cluster;
   const client = await createClient({ url: `redis://127.0.0.1:${ports[0]}` }).connect();
@@ -101,7 +101,7 @@ Deno.test("sessions, caches and limits by the libraries that keep them in Redis"
     await locks[1].quit();
   });
 
-  await t.step("publish and subscribe, between nodes", async () => {
+  await t.step("pub/sub across nodes", async () => {
     const listener = await client.duplicate().connect();
     const heard: string[] = [];
     const { promise, resolve } = Promise.withResolvers<void>();

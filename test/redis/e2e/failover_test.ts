@@ -91,14 +91,14 @@ async function counted(
     const { answered, unknown } = tally;
     assert(
       value >= answered[i] && value <= answered[i] + unknown[i],
-      `counter${i} is ${value}; ${answered[i]} were answered, ${unknown[i]} unknown`,
+      `counter${i} is ${value}; ${answered[i]} increments were acknowledged, ${unknown[i]} unknown`,
     );
   }
   for (const close of closers) close();
   return tally;
 }
 
-Deno.test("clients of Redis while nodes are killed and restarted", async (t) => {
+Deno.test("Redis clients lose no acknowledged write while nodes are killed and restarted", async (t) => {
   await using cluster = TestCluster.start({ nodes: 3, partitions: 2, redis: true });
   await cluster.ready();
   const revive = async (node: TestNode) => {
@@ -113,7 +113,7 @@ Deno.test("clients of Redis while nodes are killed and restarted", async (t) => 
       const more = (count: number) => {
         const wanted = answered.map((before) => before + count);
         const isThere = () => answered.every((now, i) => now >= wanted[i]);
-        return until("every counter goes on", PATIENCE_MS, isThere);
+        return until("every counter advances", PATIENCE_MS, isThere);
       };
       await more(50);
       await cluster.kill(doomed);
@@ -125,22 +125,25 @@ Deno.test("clients of Redis while nodes are killed and restarted", async (t) => 
     await revive(doomed);
   });
 
-  await t.step("a rolling restart costs clients their connections and nothing else", async () => {
-    const tally = await counted(cluster.nodes, async () => {
-      for (const node of cluster.nodes) {
-        const process = node.process!;
-        cluster.signal(node, "SIGTERM");
-        await process.status;
-        cluster.spawn(node);
-        await cluster.ready();
-      }
-    });
-    const words = [...tally.errors.keys()].filter((word) => word === "UNKNOWN" || word === "ERR");
-    assertEquals(words, [], JSON.stringify([...tally.errors]));
-  });
+  await t.step(
+    "a rolling restart drops connections but causes no UNKNOWN or ERR replies",
+    async () => {
+      const tally = await counted(cluster.nodes, async () => {
+        for (const node of cluster.nodes) {
+          const process = node.process!;
+          cluster.signal(node, "SIGTERM");
+          await process.status;
+          cluster.spawn(node);
+          await cluster.ready();
+        }
+      });
+      const words = [...tally.errors.keys()].filter((word) => word === "UNKNOWN" || word === "ERR");
+      assertEquals(words, [], JSON.stringify([...tally.errors]));
+    },
+  );
 
   await t.step(
-    "pipelines take effect in their order through a change of leader, without gaps",
+    "pipelines are applied in order and without gaps across a leader change",
     async () => {
       const doomed = await cluster.leaderOf("log");
       const [asked] = cluster.nodes.filter((node) => node !== doomed);
@@ -156,7 +159,7 @@ Deno.test("clients of Redis while nodes are killed and restarted", async (t) => 
           let isRefused = false;
           replies.forEach((reply, i) => {
             const code = reply instanceof ServerError ? reply.message.split(" ")[0] : "";
-            assert(!isRefused || code !== "", "nothing is done behind what was refused");
+            assert(!isRefused || code !== "", "a command succeeded after an earlier one failed");
             isRefused ||= code !== "";
             if (code === "" || code === "UNKNOWN") {
               appended.push({ word: words[i], isCertain: code === "" });
@@ -167,7 +170,7 @@ Deno.test("clients of Redis while nodes are killed and restarted", async (t) => 
       })();
       const more = (count: number) => {
         const wanted = appended.length + count;
-        return until("the log goes on", PATIENCE_MS, () => appended.length >= wanted);
+        return until("the log grows", PATIENCE_MS, () => appended.length >= wanted);
       };
       await more(500);
       await cluster.kill(doomed);
@@ -186,7 +189,7 @@ Deno.test("clients of Redis while nodes are killed and restarted", async (t) => 
   );
 
   await t.step(
-    "workers that wait for jobs get each of them once, though the leader is killed",
+    "blocked workers receive each job exactly once when the leader is killed",
     async () => {
       const doomed = await cluster.leaderOf("{queue}jobs");
       const others = cluster.nodes.filter((node) => node !== doomed);

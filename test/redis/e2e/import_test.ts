@@ -8,7 +8,7 @@ import { freePorts } from "../../../scripts/support/ports.ts";
 import { run } from "../../cli/terminal.ts";
 import { TestCluster } from "../../support/cluster.ts";
 
-Deno.test("the keys of a running Redis come over with their bytes and times to live", async () => {
+Deno.test("import copies the keys of a running Redis with their values and TTLs", async () => {
   await using source = TestCluster.start({ nodes: 1, partitions: 2, redis: true });
   const flags = ["--value-size-max", "100000"];
   await using target = TestCluster.start({ nodes: 1, redis: true, flags });

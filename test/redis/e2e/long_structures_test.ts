@@ -19,7 +19,7 @@ function range(from: number, to: number): number[] {
   return Array.from({ length: to - from }, (_, i) => from + i);
 }
 
-Deno.test("queues and rankings of any length outlive their nodes, and no job is taken twice", async () => {
+Deno.test("large collections survive a leader crash, and no job is popped twice", async () => {
   await using cluster = TestCluster.start({
     nodes: 3,
     flags: ["--snapshot-log-bytes", String(1024 * 1024)],
@@ -61,11 +61,14 @@ Deno.test("queues and rankings of any length outlive their nodes, and no job is 
     }
   };
   const workers = [...others, ...others].map(work);
-  await until("work goes on", 30_000, () => taken.size > JOBS / 10);
+  await until("a tenth of the jobs are popped", 30_000, () => taken.size > JOBS / 10);
   await cluster.kill(leader);
   await Promise.all(workers);
   assertEquals([...taken.values()].filter((times) => times > 1), []);
-  assert(taken.size >= JOBS - lost * TAKEN_AT_ONCE, `${taken.size} taken, ${lost} answers lost`);
+  assert(
+    taken.size >= JOBS - lost * TAKEN_AT_ONCE,
+    `${taken.size} jobs popped, ${lost} replies lost`,
+  );
   assertEquals(await client.call("EXISTS", "jobs"), 0);
 
   // These writes exceed the retained log, so the restarted node needs a snapshot.

@@ -259,7 +259,9 @@ export class LongAnswer {
 
   /** Aborts the response. The client sees a truncated stream. */
   cut(): void {
-    if (!this.#isOver) this.#controller?.error(new Error("the client does not read its answer"));
+    if (!this.#isOver) {
+      this.#controller?.error(new Error("Response aborted: the client is not reading it"));
+    }
     this.end();
   }
 

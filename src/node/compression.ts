@@ -28,7 +28,7 @@ export class Compressor {
   readonly #params: Record<number, number>;
 
   constructor({ thresholdBytes, level }: CompressionOptions) {
-    assert(thresholdBytes > 0, "an empty value has nothing to compress");
+    assert(thresholdBytes > 0, "the compression threshold must be positive");
     this.#thresholdBytes = thresholdBytes;
     this.#params = { [constants.ZSTD_c_compressionLevel]: level };
   }

@@ -25,7 +25,7 @@ export function failure(
 
 /** Returns the error for a request that hit keys locked by a cross-partition transaction. */
 export function busy(keys: readonly Key[]): Failure {
-  const detail = `a transaction over several partitions has locked ${
+  const detail = `a cross-partition transaction has locked ${
     keys.length === 1 ? "the key" : `${keys.length} of the keys`
   }`;
   return { ...failure("busy", "none", detail), keys };
@@ -39,14 +39,18 @@ export function aboveLevel(needed: number, level: number): Failure {
   return failure(
     "feature-level",
     "none",
-    `the command needs feature level ${needed}, the cluster is at ${level}: not every node runs a ` +
-      "program that knows it, or the cluster has not been raised yet (see /cluster)",
+    `the command needs feature level ${needed}, the cluster is at ${level}: not every node has been ` +
+      "upgraded, or the level has not been raised yet (see /cluster)",
   );
 }
 
 /** Returns the error for a forwarded write whose response cannot be decoded. */
 export function unreadable(): Failure {
-  return failure("timeout", "unknown", "the answer of the node that was asked can't be read");
+  return failure(
+    "timeout",
+    "unknown",
+    "cannot decode the response of the node that the request was forwarded to",
+  );
 }
 
 export function unknownMember(name: string): Failure {
@@ -60,10 +64,18 @@ export function unknownPartition(partition: PartitionId): Failure {
 /** Errors for rejected proposals and reads, by reason. */
 const REFUSALS: Readonly<Record<ProposalRefusal | Exclude<ReadOutcome, "ready">, Failure>> = {
   "not-leader": NOT_LEADER,
-  overloaded: failure("overloaded", "none", "the partition's leader has too much in flight"),
+  overloaded: failure(
+    "overloaded",
+    "none",
+    "the partition's leader has too many requests in flight",
+  ),
   stopping: failure("stopping", "none", "this node is stopping"),
-  timeout: failure("unavailable", "none", "withdrawn from the queue at its deadline"),
-  superseded: failure("unavailable", "none", "another leader's entry took its place in the log"),
+  timeout: failure(
+    "unavailable",
+    "none",
+    "the request timed out in the leader's queue and was not proposed",
+  ),
+  superseded: failure("unavailable", "none", "a new leader overwrote the request's log entry"),
 };
 const UNCONFIRMED = failure("no-leader", "none", "no quorum confirmed the leader in time");
 

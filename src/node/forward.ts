@@ -74,7 +74,7 @@ export function readMomentRequest(reader: BytesReader): MomentLook {
   const isWhole = typeof id === "string" && Number.isFinite(holdMs) &&
     (since === undefined || Number.isSafeInteger(since));
   if (isWhole) return { id, holdMs, since, keeps: keeps === true };
-  throw new CodecError("Cannot read a look for a moment");
+  throw new CodecError("Cannot decode a consistent-cut request: a field is missing or invalid");
 }
 
 /** Decodes the body that follows the kind and the partition. Throws `CodecError`. */
@@ -84,7 +84,9 @@ export function readItemsRequest(reader: BytesReader): ItemsQuery {
     (moment === undefined || typeof moment === "string") &&
     (after === undefined || typeof after?.key === "string" && Number.isInteger(after.list));
   if (isWhole) return { key, after, itemsMax, moment };
-  throw new CodecError("Cannot read a request for items");
+  throw new CodecError(
+    "Cannot decode a request for collection items: a field is missing or invalid",
+  );
 }
 
 export function encodeMetaRequest(command: Uint8Array): Uint8Array<ArrayBuffer> {
@@ -200,7 +202,9 @@ export function encodePlainAnswer(answer: unknown): Uint8Array<ArrayBuffer> {
 type PackedRecord = Omit<RecordView, "value">;
 
 function restoreRecord(packedRecord: PackedRecord, reader: BytesReader): RecordView {
-  if (packedRecord === null) throw new CodecError("Cannot read a peer's answer: no record");
+  if (packedRecord === null) {
+    throw new CodecError("Cannot decode a peer's response: a record is null");
+  }
   const { key, contentType, revision, createRevision, expiresAtMs } = packedRecord;
   const value = readStoredValue(reader);
   return { key, value, contentType, revision, createRevision, expiresAtMs };
@@ -218,16 +222,16 @@ function restoreHeld<T extends PackedHeld>(held: T, reader: BytesReader): T {
   return { ...held, record: restoreRecord(held.record, reader) };
 }
 
-// deno-lint-ignore no-explicit-any -- each caller knows the type of what it asked a node of this cluster for
+// deno-lint-ignore no-explicit-any -- each caller knows the wire type of its message
 function parsedObject(bytes: Uint8Array): any {
   let value: unknown;
   try {
     value = JSON.parse(utf8TextOrUndefined(bytes) ?? "");
   } catch (cause) {
-    throw new CodecError("Cannot read what a peer sent: not JSON", { cause });
+    throw new CodecError("Cannot decode a peer's message: not JSON", { cause });
   }
   if (typeof value === "object" && value !== null && !Array.isArray(value)) return value;
-  throw new CodecError("Cannot read what a peer sent: no JSON object");
+  throw new CodecError("Cannot decode a peer's message: not a JSON object");
 }
 
 /** Returns a response's JSON header and a reader of its binary part. Throws `CodecError`. */
@@ -253,7 +257,7 @@ function asObjects<T>(value: unknown): T[] {
   if (Array.isArray(value) && value.every((one) => typeof one === "object" && one !== null)) {
     return value;
   }
-  throw new CodecError("Cannot read a peer's answer: no list of objects");
+  throw new CodecError("Cannot decode a peer's response: expected an array of objects");
 }
 
 /** Decodes the response to a `Write` request. Throws `CodecError`. */

@@ -61,7 +61,9 @@ export function readJointRequest(
   reader: BytesReader,
 ): { readonly partitions: readonly PartitionId[]; readonly query: PageQuery } {
   const partitions = Array.from({ length: reader.u16() }, () => reader.u32());
-  if (partitions.length === 0) throw new CodecError("a page of no partitions");
+  if (partitions.length === 0) {
+    throw new CodecError("multi-partition page request lists no partitions");
+  }
   return { partitions, query: readPageRequest(reader) };
 }
 
@@ -156,7 +158,7 @@ export function decodeJointAnswer(bytes: Uint8Array): JointPage | undefined {
   if (!header.ok) return undefined;
   const { partCount, recordCount, contentTypes, count, rest } = header;
   if (!Array.isArray(rest)) {
-    throw new CodecError("a page of several partitions does not say what is left");
+    throw new CodecError("multi-partition page does not list its remaining ranges");
   }
   const parts: ReadAt[] = [];
   for (let i = 0; i < partCount; i++) {
@@ -170,7 +172,9 @@ export function decodeJointAnswer(bytes: Uint8Array): JointPage | undefined {
   const places: number[] = [];
   for (let i = 0; i < recordCount; i++) {
     const place = reader.u16();
-    if (place >= parts.length) throw new CodecError("a record is of no partition of its page");
+    if (place >= parts.length) {
+      throw new CodecError("page record has a partition index that is out of range");
+    }
     places.push(place);
     records.push(readRecord(reader, contentTypes));
   }
@@ -181,7 +185,9 @@ export function decodeJointAnswer(bytes: Uint8Array): JointPage | undefined {
 function readRecord(reader: BytesReader, contentTypes: unknown): RecordView {
   const key = reader.latin1(reader.u16());
   const contentType = Array.isArray(contentTypes) ? contentTypes[reader.u16()] : undefined;
-  if (contentType === undefined) throw new CodecError("a page's record has no content type");
+  if (contentType === undefined) {
+    throw new CodecError("page record has an unknown content type index");
+  }
   const revision = reader.integer();
   const createRevision = reader.integer();
   const expiresAtMs = reader.integer() || undefined;

@@ -131,7 +131,9 @@ const PEER_REQUESTS: Readonly<
       return encodePlainAnswer(failure("disk-full", "none", "the leader's disk is almost full"));
     }
     if (!isEnvelope(envelope)) {
-      return encodePlainAnswer(failure("conflict", "none", "what was forwarded is no command"));
+      return encodePlainAnswer(
+        failure("conflict", "none", "the forwarded bytes are not a valid command"),
+      );
     }
     const written = await new Promise<WriteAnswer | Failure>((settle) =>
       hosted.data.write(envelope, deadlineMs, settle)
@@ -162,7 +164,9 @@ const PEER_REQUESTS: Readonly<
     const changes = reader.raw(reader.remaining).slice();
     const count = countChanges(changes);
     if (count === undefined) {
-      return encodePlainAnswer(failure("conflict", "none", "what was forwarded are no changes"));
+      return encodePlainAnswer(
+        failure("conflict", "none", "the forwarded bytes are not a valid batch of writes"),
+      );
     }
     const written = await new Promise<ChangesAnswer | Failure>((settle) =>
       hosted.data.writeMany(changes, count, deadlineMs, settle)
@@ -193,7 +197,7 @@ const PEER_REQUESTS: Readonly<
    * Body: see `read_many_codec.ts`. The leader reads everything at one index and returns the first
    * piece.
    */
-  [RequestKind.Together]: (request) => request.readHere("read together", TOGETHER),
+  [RequestKind.Together]: (request) => request.readHere("multi-key read", TOGETHER),
 
   /** Body: read ID f64, items received u32. The node that sent the first piece returns the next. */
   [RequestKind.TogetherNext]: ({ parts, reader }) =>
@@ -203,7 +207,7 @@ const PEER_REQUESTS: Readonly<
    * Body: see `read_many_codec.ts`. The leader checks that the keys have not changed since an
    * earlier index.
    */
-  [RequestKind.Unchanged]: (request) => request.readHere("look at what was read", UNCHANGED),
+  [RequestKind.Unchanged]: (request) => request.readHere("read validation", UNCHANGED),
 
   /**
    * Body: see `watch_codec.ts`. Any replica returns events, waiting up to the requested time for
@@ -226,7 +230,7 @@ const PEER_REQUESTS: Readonly<
    * Body: partition u32, `MomentLook` as JSON. The leader runs one round of the consistent-cut
    * protocol.
    */
-  [RequestKind.Moment]: (request) => request.readHere("look for a moment", MOMENT),
+  [RequestKind.Moment]: (request) => request.readHere("consistent cut", MOMENT),
 
   /** Body: the name of a cut. Any member unpins its views of that cut. */
   [RequestKind.ReleaseMoment]: ({ parts, reader }) => {
@@ -241,7 +245,7 @@ const PEER_REQUESTS: Readonly<
     const partition = request.reader.u32();
     if (request.ledHere(partition) === undefined) return request.notLeader(partition);
     const answer = await request.parts.errands.receive(request.reader);
-    request.tellIfSlow("peer errand", partition, undefined);
+    request.tellIfSlow("peer forwarded command", partition, undefined);
     return answer;
   },
 
@@ -311,7 +315,9 @@ export async function answerRequest(
     // A decoding error points to the peer or its version, not to a bug in this node.
     const level = cause instanceof CodecError ? "warn" : "error";
     parts.platform.log.log(level, "peer request failed", { from, error: String(cause) });
-    return encodePlainAnswer(failure("internal", "unknown", "the peer failed to handle it"));
+    return encodePlainAnswer(
+      failure("internal", "unknown", "the peer failed to handle the request"),
+    );
   }
 }
 

@@ -79,7 +79,7 @@ export function readManyRequest(reader: BytesReader): ManyReadQuery {
   const keys = Array.from({ length: reader.u16() }, () => readKey(reader));
   const ranges = Array.from({ length: reader.u8() }, (): ManyReadRange => {
     const flags = reader.u8();
-    if (flags > 3) throw new CodecError(`a range with unknown flags ${flags}`);
+    if (flags > 3) throw new CodecError(`range with unknown flags ${flags}`);
     const limit = reader.u32();
     const start = readKey(reader);
     const end = readKey(reader);
@@ -160,7 +160,9 @@ export function decodePiece(bytes: Uint8Array, inPlace = false): ManyReadPiece |
   const { header, reader } = openAnswer(bytes);
   if (!header.ok) return header;
   const { itemCount, rangeCounts = [], ...answer } = header;
-  if (!Array.isArray(rangeCounts)) throw new CodecError("a read has no counts of its ranges");
+  if (!Array.isArray(rangeCounts)) {
+    throw new CodecError("multi-key read response has invalid range counts");
+  }
   const items: (RecordView | undefined)[] = [];
   for (let i = 0; i < itemCount; i++) {
     if (!reader.boolean()) {

@@ -45,7 +45,9 @@ export function readEventsRequest(reader: BytesReader): EventsRequest {
   const filter: WatchFilter = byKey ? { kind: "key", key: text } : { kind: "prefix", prefix: text };
   if (reader.remaining === 0) return { position, waitMs, filter };
   const documents = DOCUMENTS[reader.u8()];
-  if (documents === undefined) throw new CodecError("an unknown choice of documents");
+  if (documents === undefined) {
+    throw new CodecError("events request has an unknown documents option");
+  }
   reader.end();
   return { position, waitMs, filter: { ...filter, documents } };
 }
@@ -84,7 +86,7 @@ function readEvent(reader: BytesReader): WatchEvent {
   const revision = reader.integer();
   const subIndex = reader.u32();
   const kind = KINDS[reader.u8()];
-  if (kind === undefined) throw new CodecError("an event of unknown kind");
+  if (kind === undefined) throw new CodecError("watch event of unknown kind");
   const key = reader.latin1(reader.u16());
   if (kind !== "put") return { revision, subIndex, kind, key };
   const createRevision = reader.integer();

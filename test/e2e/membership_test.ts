@@ -134,5 +134,8 @@ Deno.test("a drained node holds no replicas, and a removal that would lose quoru
   });
   const { status, body } = await change("remove", cluster.nodes[2]);
   assertEquals(status, 409);
-  assertMatch(body.detail, /^n3 can't go now: partition \d cannot be moved off the node/);
+  assertMatch(
+    body.detail,
+    /^cannot drain or remove n3 now: partition \d cannot be moved off the node/,
+  );
 });

@@ -83,7 +83,7 @@ Deno.test({
       await replace(n2, undefined);
       const early = await raise();
       assertEquals(early.status, 409);
-      assertStringIncludes(early.text, "n3, which knows level 1");
+      assertStringIncludes(early.text, "n3, which supports only level 1");
       await replace(n3, undefined);
       await replace(n2, dir);
       await replace(n2, undefined);

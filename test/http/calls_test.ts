@@ -334,7 +334,7 @@ Deno.test("an open request ends when its client takes no answer for a while", as
   const reader = (await api.app.fetch(request)).body!.getReader();
   await reader.read();
   await api.scheduler.runFor(ANSWER_STALLED_MS_MAX + 2_000);
-  await assertRejects(async () => void await reader.read(), Error, "does not read");
+  await assertRejects(async () => void await reader.read(), Error, "is not reading");
   assertEquals(api.node.stopListeners.size, 0);
 });
 

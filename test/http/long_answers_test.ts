@@ -163,7 +163,7 @@ Deno.test("a long value or transaction that nobody reads is let go", async () =>
         for (let done = false; !done;) ({ done } = await reader.read());
       },
       Error,
-      "does not read",
+      "is not reading",
     );
   }
   for (const request of requests()) {

@@ -40,7 +40,7 @@ function* endless(): Generator<string, string> {
   for (;;) yield "chunk";
 }
 
-Deno.test("a client has half of the room, and the next answer begins when there is some", async () => {
+Deno.test("a client may use half of the budget, and a queued response starts when memory is freed", async () => {
   const { answers, begin } = rig();
   const [a, b, c] = ["a", "b", "c"].map(client);
   const first = begin(a, 500);
@@ -57,7 +57,7 @@ Deno.test("a client has half of the room, and the next answer begins when there 
   assertEquals(answers.sizeBytes, 801);
 });
 
-Deno.test("who waits in vain is told so, and so is who would wait behind too many", async () => {
+Deno.test("a reservation fails on timeout, on disconnect, and when the queue is full", async () => {
   const { scheduler, answers, begin } = rig();
   const a = client("a");
   begin(a, 500);
@@ -71,7 +71,7 @@ Deno.test("who waits in vain is told so, and so is who would wait behind too man
   assertEquals(await waits[1], undefined);
 });
 
-Deno.test("an answer that nobody reads is ended after its time, or when another one needs the room", async () => {
+Deno.test("an unread response is aborted after a timeout, or earlier if another needs its memory", async () => {
   const { scheduler, answers, begin } = rig();
   const read = begin(client("a"), 400).stream(endless()).getReader();
   const unread = begin(client("b"), 400).stream(endless()).getReader();
@@ -82,15 +82,15 @@ Deno.test("an answer that nobody reads is ended after its time, or when another 
   assertEquals(answers.sizeBytes, 800);
   await scheduler.runFor(1500);
   assert(await waiting instanceof LongAnswer);
-  await assertRejects(() => unread.read(), Error, "does not read");
+  await assertRejects(() => unread.read(), Error, "is not reading");
   await scheduler.runFor(ANSWER_STALLED_MS_MAX - 3000);
   await read.read();
   await scheduler.runFor(ANSWER_STALLED_MS_MAX + 2000);
-  await assertRejects(() => read.read(), Error, "does not read");
+  await assertRejects(() => read.read(), Error, "is not reading");
   assertEquals(answers.sizeBytes, 400);
 });
 
-Deno.test("nothing more is made of an answer whose client has left", async () => {
+Deno.test("no more chunks are produced after the client disconnects", async () => {
   const { answers, begin } = rig();
   let made = 0;
   const answer = begin(client("a"), 10);
@@ -103,7 +103,7 @@ Deno.test("nothing more is made of an answer whose client has left", async () =>
   assertEquals([made, answers.sizeBytes, answer.signal.aborted], [1, 0, true]);
 });
 
-Deno.test("an answer of one chunk is sent whole; what its first chunk throws is the caller's", async () => {
+Deno.test("a single-chunk response is not streamed, and an error in the first chunk reaches the caller", async () => {
   const { answers, begin } = rig();
   const one = { next: () => ({ done: true, value: "all" }) };
   assertEquals(await begin(client("a"), 10).body(one), "all");

@@ -68,7 +68,7 @@ function rig() {
   return { scheduler, standstill, driver, vote, voteOnAbsence, settle, told };
 }
 
-Deno.test("the older one waits until the younger one has settled", async () => {
+Deno.test("an older transaction waits until the younger lock holder is resolved", async () => {
   const { scheduler, vote, settle, told } = rig();
   vote("young", 10, "x");
   vote("old", 200, "x", "y");
@@ -79,7 +79,7 @@ Deno.test("the older one waits until the younger one has settled", async () => {
   assertEquals(told, ["young: prepared", "old: prepared"]);
 });
 
-Deno.test("the younger one is refused at once, also where the older one only waits", async () => {
+Deno.test("a younger transaction is rejected immediately, even if the older one is only waiting", async () => {
   const { scheduler, vote, settle, told } = rig();
   vote("first", 10, "x");
   vote("old", 200, "x", "y");
@@ -96,7 +96,7 @@ Deno.test("the younger one is refused at once, also where the older one only wai
   assertEquals(told.at(-1), "late: prepared");
 });
 
-Deno.test("it waits no longer than other leaders keep its locks, and then stands in nobody's way", async () => {
+Deno.test("a waiter gives up before recovery would start, and then releases its reservation", async () => {
   const { scheduler, vote, settle, told } = rig();
   vote("young", 10, "x");
   vote("old", 200, "x");
@@ -107,7 +107,7 @@ Deno.test("it waits no longer than other leaders keep its locks, and then stands
   assertEquals(told.at(-1), "next: prepared");
 });
 
-Deno.test("no vote is given at a standstill", () => {
+Deno.test("a prepare is rejected while the write barrier is up", () => {
   const { standstill, vote, told } = rig();
   standstill.isOn = true;
   vote("old", 1000, "x");

@@ -40,21 +40,21 @@ function transaction(number: number, ...participants: number[]) {
   return { prepare, settle: { kind: "settle", attempt, commits: true } as const };
 }
 
-Deno.test("a sync waits for the votes that this node is to have, and for what settles them", () => {
+Deno.test("a flush waits for the prepare and commit records of all local participants", () => {
   const { append, late } = rig();
   const { prepare, settle } = transaction(1, 1, 3, 7);
   assertEquals([append(prepare), append(prepare), append(settle), append(settle)], [0, 1, 1, 2]);
   assertEquals(late(), 2, "no timer is left");
-  assertEquals(append(transaction(2, 2, 8).prepare), 3, "the other part is elsewhere");
+  assertEquals(append(transaction(2, 2, 8).prepare), 3, "the other participant is on another node");
 });
 
-Deno.test("a part that does not come is not waited for long, nor the next ones at all", () => {
+Deno.test("a missing record delays the flush only briefly, and the next transaction not at all", () => {
   const { append, late } = rig();
   assertEquals([append(transaction(1, 1, 2).prepare), late()], [0, 1]);
   assertEquals(append(transaction(2, 1, 2).prepare), 2);
 });
 
-Deno.test("what has no part in it is synced at once", () => {
+Deno.test("an unrelated record is synced immediately", () => {
   const { append } = rig();
   assertEquals(append(put), 1);
   assertEquals([append(transaction(1, 1, 2).prepare), append(put)], [1, 2]);

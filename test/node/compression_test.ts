@@ -21,7 +21,7 @@ Deno.test("long text is compressed, short text is not", () => {
   assert(compressor.value(packed) === packed);
 });
 
-Deno.test("what does not shrink stays as it is, whatever its length", () => {
+Deno.test("incompressible values of any size are left unchanged", () => {
   const random = new SeededRandom(1);
   for (const length of [1000, 5000, 200_000]) {
     const noise = random.bytes(length);

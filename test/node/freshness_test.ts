@@ -31,7 +31,7 @@ class Rig {
   }
 }
 
-Deno.test("nothing is known before a round has ended", async () => {
+Deno.test("staleness is unknown until a probe completes", async () => {
   const rig = new Rig();
   assertEquals(rig.freshness.ageMs(), undefined);
   rig.freshness.demand(300);
@@ -41,7 +41,7 @@ Deno.test("nothing is known before a round has ended", async () => {
   assertEquals(rig.freshness.ageMs(), 10);
 });
 
-Deno.test("a confirmed index that is not applied proves nothing yet", async () => {
+Deno.test("a confirmed index does not count until it is applied", async () => {
   const rig = new Rig();
   rig.confirmed = 12;
   rig.freshness.demand(300);
@@ -53,7 +53,7 @@ Deno.test("a confirmed index that is not applied proves nothing yet", async () =
   assertEquals(rig.freshness.ageMs(), 50);
 });
 
-Deno.test("rounds keep the state fresh while readers ask, and no longer", async () => {
+Deno.test("probing continues while there are readers, and stops afterwards", async () => {
   const rig = new Rig();
   rig.freshness.demand(300);
   await rig.run(1000);
@@ -65,7 +65,7 @@ Deno.test("rounds keep the state fresh while readers ask, and no longer", async 
   assertEquals(rig.freshness.ageMs()! > 5000, true);
 });
 
-Deno.test("a round that fails leaves the age as it is", async () => {
+Deno.test("a failed probe does not reset the age", async () => {
   const rig = new Rig();
   rig.freshness.demand(300);
   await rig.run(20);
@@ -74,7 +74,7 @@ Deno.test("a round that fails leaves the age as it is", async () => {
   assertEquals(rig.freshness.ageMs()! > 900, true);
 });
 
-Deno.test("a replica that lags asks no further before it has caught up", async () => {
+Deno.test("a lagging replica stops probing until it catches up", async () => {
   const rig = new Rig();
   rig.confirmed = 99;
   for (let i = 0; i < 100; i++) {

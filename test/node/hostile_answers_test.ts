@@ -46,7 +46,7 @@ const CROOKED: readonly unknown[] = [
 ];
 
 for (const [name, decode] of Object.entries(DECODERS)) {
-  Deno.test(`${name}() throws nothing but CodecError`, () => {
+  Deno.test(`${name}() throws only CodecError`, () => {
     for (const answer of NO_ANSWERS) {
       assertThrows(() => decode(encodePlainAnswer(answer)), CodecError);
     }
@@ -57,7 +57,7 @@ for (const [name, decode] of Object.entries(DECODERS)) {
   });
 }
 
-Deno.test("a snapshot offer whose message can't be used is refused when it is made", () => {
+Deno.test("a snapshot offer with an invalid Raft message is rejected immediately", () => {
   // The rejection uses none of the dependencies.
   const transfers = new SnapshotTransfers({} as ConstructorParameters<typeof SnapshotTransfers>[0]);
   const metadata = { group: 3, index: 8, term: 2, confState: new Uint8Array() };
@@ -94,7 +94,7 @@ Deno.test("a snapshot offer whose message can't be used is refused when it is ma
   }
 });
 
-Deno.test("a transfer's numbers are whole and its configuration is bounded", () => {
+Deno.test("a snapshot transfer rejects invalid integers and an oversized configuration", () => {
   const transfers = new SnapshotTransfers({} as ConstructorParameters<typeof SnapshotTransfers>[0]);
   const bytes = encodeTransferMessage({
     kind: "offer",

@@ -31,7 +31,7 @@ function asked(logBytes: number, pins: Readonly<Record<number, number>>): number
   return wanted;
 }
 
-Deno.test("groups that hardly write don't keep the log of one that writes all the time", () => {
+Deno.test("idle groups take snapshots so that they do not pin the WAL of a busy group", () => {
   assertEquals(asked(100 * MIB, { 0: 10_000, 2: 0 }), [0, 2]);
   // No snapshot is taken while the WAL is small, or while a large group also pins the segment.
   assertEquals(asked(40 * MIB, { 0: 10_000 }), []);

@@ -114,7 +114,7 @@ function lockKey(driver: Driver, key: string): void {
   });
 }
 
-Deno.test("each node is asked once for all partitions that it leads, and sends what the scan takes", async () => {
+Deno.test("each node gets one request for all its partitions, and returns at most the page limit", async () => {
   for (const partitions of [8, 64, 300]) {
     const rig = new Rig(partitions, 3);
     for (let i = 0; i < 100; i++) rig.drivers[i % partitions].put(`k${10_000 + i}`);
@@ -127,7 +127,7 @@ Deno.test("each node is asked once for all partitions that it leads, and sends w
   }
 });
 
-Deno.test("a scan gives every record once and in order, whoever leads, is older, or has locked keys", async () => {
+Deno.test("a scan returns every record once and in order despite leader changes, older nodes and locks", async () => {
   const seed = testSeed();
   const random = new SeededRandom(seed);
   for (let round = 0; round < 60; round++) {
@@ -168,7 +168,7 @@ Deno.test("a scan gives every record once and in order, whoever leads, is older,
   }
 });
 
-Deno.test("what a node does not lead any more, or has locked at the front, is asked for by itself", async () => {
+Deno.test("a partition whose leader changed or whose first key is locked is read individually", async () => {
   const rig = new Rig(9, 3);
   for (const [i, driver] of rig.drivers.entries()) driver.put(`k${i}`);
   rig.believed.set(4, 1);
@@ -187,7 +187,7 @@ Deno.test("what a node does not lead any more, or has locked at the front, is as
   assertEquals(keys.sort(), rig.drivers.map((_, i) => `k${i}`));
 });
 
-Deno.test("a count goes on where a page of it ended, in the partitions that are left", async () => {
+Deno.test("a count resumes after each page in the remaining partitions", async () => {
   const rig = new Rig(6, 2);
   for (let i = 0; i < 60; i++) rig.drivers[i % 6].put(`k${i}`);
   const query = { ...ALL, want: "count", limit: 7 } as const;

@@ -17,17 +17,17 @@ function rig() {
   return { scheduler, driver, moments: new KeptMoments({ setTimer }) };
 }
 
-Deno.test("a moment keeps what was there, and each partition its own", () => {
+Deno.test("a pinned view is unaffected by later writes, and belongs to one cut and partition", () => {
   const { driver, moments } = rig();
   moments.keep("a", 1, driver.store, AT);
-  assertEquals(moments.get("a", 1), undefined, "no second look has been there");
+  assertEquals(moments.get("a", 1), undefined, "the view has not been validated");
   moments.prove("a", 1);
   driver.put("k", "now");
   assertEquals(moments.get("a", 1)?.store.get("k")?.value, "then");
   assertEquals([moments.get("a", 2), moments.get("b", 1)], [undefined, undefined]);
 });
 
-Deno.test("too many moments are refused, not their partitions", () => {
+Deno.test("the limit counts cuts, not their partitions", () => {
   const { driver, moments } = rig();
   const kept = Array.from(
     { length: MOMENTS_KEPT_MAX + 1 },
@@ -39,7 +39,7 @@ Deno.test("too many moments are refused, not their partitions", () => {
   assertEquals(moments.keep("later", 1, driver.store, AT), true);
 });
 
-Deno.test("a moment that is not read goes, soon if it never was", async () => {
+Deno.test("an idle view expires, and sooner if it was never read", async () => {
   const { scheduler, driver, moments } = rig();
   moments.keep("a", 1, driver.store, AT);
   moments.keep("b", 1, driver.store, AT);

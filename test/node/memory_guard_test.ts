@@ -56,12 +56,12 @@ function guardOf(maxBytes?: number) {
   return { guard, process, store, clock, followers, calls, lines, refuses };
 }
 
-Deno.test("a guard goes by the machine's memory unless it is told how much there is", () => {
+Deno.test("the limit defaults to a share of the machine's memory", () => {
   assertEquals(guardOf().guard.state.maxBytes, 700);
   assertEquals(guardOf(500).guard.state.maxBytes, 500);
 });
 
-Deno.test("a guard refuses puts that a follower has no memory for, and no deletes", () => {
+Deno.test("puts are rejected while a follower's memory is full, but deletes are not", () => {
   const { refuses, followers } = guardOf(1000);
   assertEquals(refuses(), false);
   followers.isFull = true;
@@ -70,7 +70,7 @@ Deno.test("a guard refuses puts that a follower has no memory for, and no delete
   assertEquals(refuses(), false);
 });
 
-Deno.test("a guard refuses puts at the limit, takes them again below 95 % of it, and makes room from 90 % on", () => {
+Deno.test("puts are rejected at the limit and accepted again below 95%, and memory is freed from 90%", () => {
   const { refuses, store, calls } = guardOf(1000);
   assertEquals(refuses({ resident: 890, sizeBytes: 700 }), false);
   assertEquals([store.tidied, calls.room], [0, 0]);
@@ -82,7 +82,7 @@ Deno.test("a guard refuses puts at the limit, takes them again below 95 % of it,
   assertEquals(refuses({ resident: 940 }), false);
 });
 
-Deno.test("a guard does not count what was freed, though the process keeps it", () => {
+Deno.test("freed memory that the allocator retains does not count", () => {
   const { refuses, process } = guardOf(1000);
   process.allocated = 50;
   assertEquals(refuses({ resident: 100 }), false);
@@ -98,14 +98,14 @@ Deno.test("a guard does not count what was freed, though the process keeps it", 
   assertEquals(refuses({ resident: 1250 }), true);
 });
 
-Deno.test("a guard has garbage collected before it refuses anything", () => {
+Deno.test("garbage is collected before any write is rejected", () => {
   const { refuses, process } = guardOf(1000);
   process.garbage = 300;
   assertEquals(refuses({ resident: 1000, sizeBytes: 500 }), false);
   assertEquals(process.resident, 700);
 });
 
-Deno.test("a guard refuses nothing because of garbage that overwrites keep making", () => {
+Deno.test("garbage from continuous overwrites causes no rejections", () => {
   const { refuses, process, clock } = guardOf(1000);
   for (let i = 0; i < 10; i++) {
     process.garbage = 300;
@@ -114,7 +114,7 @@ Deno.test("a guard refuses nothing because of garbage that overwrites keep makin
   }
 });
 
-Deno.test("a guard refuses puts to a partition whose pages run out, whatever memory there is", () => {
+Deno.test("puts to a partition at its maximum size are rejected even if memory is available", () => {
   const { refuses, guard } = guardOf(1000);
   assertEquals(refuses({ fill: 0.89 }), false);
   assertEquals(refuses({ fill: 0.9 }), true);
@@ -124,7 +124,7 @@ Deno.test("a guard refuses puts to a partition whose pages run out, whatever mem
   assertEquals(refuses({ fill: 0.85 }), false);
 });
 
-Deno.test("a guard refuses whatever may store a value, and nothing else", () => {
+Deno.test("only commands that may store a value are rejected", () => {
   const { guard, refuses } = guardOf(1000);
   assertEquals(refuses({ resident: 1000 }), true);
   const isRefused = (command: Command) =>
@@ -138,11 +138,11 @@ Deno.test("a guard refuses whatever may store a value, and nothing else", () => 
   assertEquals(isRefused({ ...txn, else: [{ kind: "get", key: "k" }, put] }), true);
 });
 
-Deno.test("a guard tells once of a limit that can't hold its replicas", () => {
+Deno.test("a limit that is too small for the replicas is logged once", () => {
   const MiB = 1024 * 1024;
   const small = guardOf(128 * MiB);
   const large = guardOf(129 * MiB);
   for (const { refuses } of [small, small, large]) assertEquals(refuses(), false);
-  assertEquals(small.lines, ["the memory limit is too small for the replicas here"]);
+  assertEquals(small.lines, ["the memory limit is too small for this node's replicas"]);
   assertEquals(large.lines, []);
 });

@@ -48,7 +48,7 @@ function nodeAtWork() {
   return { node, pass };
 }
 
-Deno.test("a node at rest gives back what a load has left unused, once", () => {
+Deno.test("an idle node returns unused memory once", () => {
   const { node, pass } = nodeAtWork();
   node.resident = 200 * MB;
   assertEquals(pass(60), 0);
@@ -66,7 +66,7 @@ Deno.test("a node at rest gives back what a load has left unused, once", () => {
   assertEquals(pass(20), 2);
 });
 
-Deno.test("a node at rest that uses what it holds is left alone", () => {
+Deno.test("an idle node does not trim memory that is in use", () => {
   const { node, pass } = nodeAtWork();
   node.resident = 900 * MB;
   node.allocated = 850 * MB;
@@ -74,7 +74,7 @@ Deno.test("a node at rest that uses what it holds is left alone", () => {
   assertEquals(pass(100), 0);
 });
 
-Deno.test("a node at rest tidies its records step by step, then gives back what they took", () => {
+Deno.test("an idle node compacts its records incrementally, and then returns the freed memory", () => {
   const { node, pass } = nodeAtWork();
   node.untidy = 5;
   pass(20);

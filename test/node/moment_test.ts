@@ -45,17 +45,17 @@ function rig(between: (indexes: Map<number, number>, attempt: number) => void = 
   return { looks, find };
 }
 
-Deno.test("a moment is where no partition moved between the looks; else it is tried anew", async () => {
+Deno.test("a cut is retried until no partition changes between the two rounds", async () => {
   const { looks, find } = rig((indexes, attempt) => {
     if (attempt < 3) indexes.set(attempt, 30 + attempt);
   });
   assertEquals(await find(), [31, 32]);
-  assertEquals(new Set(looks.map(({ id }) => id)).size, 3, "each try has a name of its own");
+  assertEquals(new Set(looks.map(({ id }) => id)).size, 3, "each attempt has a unique ID");
   const holds = looks.filter(({ since }) => since === undefined).map(({ holdMs }) => holdMs);
   assertEquals(holds, [100, 100, 200, 200, 400, 400]);
 });
 
-Deno.test("partitions that never rest are named, and nothing is pretended", async () => {
+Deno.test("a cut fails and names the partitions that keep changing", async () => {
   const { find } = rig((indexes) => void indexes.set(2, indexes.get(2)! + 1));
   const found = await find();
   assert(!Array.isArray(found));
@@ -63,7 +63,7 @@ Deno.test("partitions that never rest are named, and nothing is pretended", asyn
   assertStringIncludes(found.detail, "in partition 2");
 });
 
-Deno.test("a partition without a leader, or a node that does not know how, is an answer at once", async () => {
+Deno.test("a cut fails immediately without a leader or below its feature level", async () => {
   const { looks, find } = rig();
   const lost = failure("no-leader", "none", "no leader");
   assertEquals(await find({ router: { read: () => Promise.resolve(lost) } }), lost);

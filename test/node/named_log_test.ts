@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { namedLog } from "../../src/node/report/named_log.ts";
 import { MemoryLog } from "../transport/harness.ts";
 
-Deno.test("log lines call members by name, with their id, and strangers by their id", () => {
+Deno.test("log lines show a member's name and ID, and only the ID of an unknown node", () => {
   const lines = new MemoryLog();
   const log = namedLog(lines, (nodeId) => nodeId === "a1b2" ? "n2" : undefined).with({
     node: "n1",

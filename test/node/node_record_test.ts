@@ -20,7 +20,7 @@ function memoryLog() {
   };
 }
 
-Deno.test("boot nonces ascend, whatever the clock does", async () => {
+Deno.test("the boot nonce increases even if the wall clock goes back", async () => {
   const { wal, ...log } = memoryLog();
   const first = (await NodeRecordKeeper.open(wal, log, 5000)).record;
   const second = (await NodeRecordKeeper.open(wal, log, 1000)).record;
@@ -29,7 +29,7 @@ Deno.test("boot nonces ascend, whatever the clock does", async () => {
   assertEquals([first, second, third].map(({ bootNonce }) => bootNonce), [5000, 5001, 9000]);
 });
 
-Deno.test("a boot nonce ascends though the record of the last one is lost", async () => {
+Deno.test("the boot nonce increases even if the previous record was lost", async () => {
   const before = memoryLog();
   const known = (await NodeRecordKeeper.open(before.wal, before, 5000)).record;
   const after = memoryLog();

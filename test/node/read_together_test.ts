@@ -61,7 +61,7 @@ function rig() {
   return { driver, query, ask, clock, held };
 }
 
-Deno.test("an answer of several pieces is of one moment, whatever is written while it is pulled", async () => {
+Deno.test("a response in several pieces is unaffected by concurrent writes", async () => {
   const { driver, ask, clock, held } = rig();
   const expected = ask();
   assertEquals(expected.ranges.map((range) => range.length), [30, 3, 0]);
@@ -87,7 +87,7 @@ Deno.test("an answer of several pieces is of one moment, whatever is written whi
   assertEquals([pulls, held.count], [3, 0]);
 });
 
-Deno.test("a read whose rest is lost begins anew, and ends at its deadline", async () => {
+Deno.test("a read restarts after a lost piece, and fails at its deadline", async () => {
   const { ask, clock, held } = rig();
   let begun = 0;
   const answer = await readWhole(clock, {
@@ -102,7 +102,7 @@ Deno.test("a read whose rest is lost begins anew, and ends at its deadline", asy
   assertEquals([answer.ok, !answer.ok && answer.outcome, begun], [false, "none", 4]);
 });
 
-Deno.test("answers that nobody pulls are bounded, and go after a while", () => {
+Deno.test("unfetched responses are limited in number and expire", () => {
   const { ask, clock, held } = rig();
   for (let i = 0; i < TOGETHER_HELD_MAX; i++) held.begin(ask());
   const refused = decodePiece(held.begin(ask()));
@@ -115,7 +115,7 @@ Deno.test("answers that nobody pulls are bounded, and go after a while", () => {
   assert(decodePiece(held.begin(ask())).ok);
 });
 
-Deno.test("a query travels as it is", () => {
+Deno.test("a query survives encoding and decoding", () => {
   const { query } = rig();
   const reader = new BytesReader(encodeManyReadRequest(7, query).subarray(1));
   assertEquals(reader.u32(), 7);

@@ -64,13 +64,13 @@ const answered = (body: Uint8Array): CallResult => ({ kind: "answered", body });
 const LOST: CallResult = { kind: "unknown", reason: "the link was lost" };
 const NOT_SENT: CallResult = { kind: "not-sent", reason: "the link is down" };
 
-Deno.test("a write that no byte was sent of is tried again", async () => {
+Deno.test("a write that was never sent is retried", async () => {
   const { router, state } = routed(() => REMOTE, [NOT_SENT, answered(encodeWriteAnswer(DONE))]);
   assertEquals(await router.write(1, ENVELOPE, false, OPTIONS), DONE);
   assertEquals(state.sent, 2);
 });
 
-Deno.test("a node that was removed sends nothing on: no answer would come back", async () => {
+Deno.test("a removed node does not forward requests", async () => {
   const { router, state } = routed(() => REMOTE, []);
   state.removed = true;
   const answer = await router.write(1, ENVELOPE, true, OPTIONS);
@@ -78,25 +78,25 @@ Deno.test("a node that was removed sends nothing on: no answer would come back",
   assertEquals([answer.code, answer.outcome, state.sent, state.nowMs], ["no-leader", "none", 0, 0]);
 });
 
-Deno.test("a write that its receiver refused as no leader is tried again", async () => {
+Deno.test("a write that was rejected with not-leader is retried", async () => {
   const refusal = answered(encodeWriteAnswer(NOT_LEADER));
   const { router } = routed(() => REMOTE, [refusal, answered(encodeWriteAnswer(DONE))]);
   assertEquals(await router.write(1, ENVELOPE, false, OPTIONS), DONE);
 });
 
-Deno.test("a begun write without a key is never sent again: unknown", async () => {
+Deno.test("a write without an idempotency key is not resent after a lost response", async () => {
   const { router, state } = routed(() => REMOTE, [LOST, answered(encodeWriteAnswer(DONE))]);
   const answer = await router.write(1, ENVELOPE, false, OPTIONS);
   assertEquals(!answer.ok && [answer.code, answer.outcome], ["timeout", "unknown"]);
   assertEquals(state.sent, 1);
 });
 
-Deno.test("a begun write with a key is sent again", async () => {
+Deno.test("a write with an idempotency key is resent after a lost response", async () => {
   const { router } = routed(() => REMOTE, [LOST, answered(encodeWriteAnswer(DONE))]);
   assertEquals(await router.write(1, ENVELOPE, true, OPTIONS), DONE);
 });
 
-Deno.test("no later refusal unsays that an attempt may have had an effect", async () => {
+Deno.test("a later rejection does not override an unknown outcome", async () => {
   const full = encodeWriteAnswer({
     ok: false,
     code: "overloaded",
@@ -130,14 +130,14 @@ Deno.test("rejected members of a resent batch are reported as unknown", async ()
   assertEquals([answer.at(1).outcome, answer.at(2).outcome], ["unknown", "unknown"]);
 });
 
-Deno.test("a write that found no leader in time had no effect", async () => {
+Deno.test("a write that finds no leader in time has outcome none", async () => {
   const { router, state } = routed(() => ({ kind: "unknown" }), []);
   const answer = await router.write(1, ENVELOPE, false, OPTIONS);
   assertEquals(!answer.ok && [answer.code, answer.outcome], ["no-leader", "none"]);
   assertEquals(state.sent, 0);
 });
 
-Deno.test("a read whose answer was lost is asked again and never has an unknown outcome", async () => {
+Deno.test("a read is retried after a lost response, and never has an unknown outcome", async () => {
   const read = encodeReadAnswer({
     ok: true,
     partition: 1,
@@ -153,7 +153,7 @@ Deno.test("a read whose answer was lost is asked again and never has an unknown 
   assertEquals(!none.ok && [none.code, none.outcome], ["no-leader", "none"]);
 });
 
-Deno.test("a client that asks not to be forwarded is told where to go", async () => {
+Deno.test("a client that disables forwarding receives the leader's address", async () => {
   const { router, state } = routed(() => REMOTE, []);
   const answer = await router.write(1, ENVELOPE, false, { ...OPTIONS, forward: "never" });
   assertEquals(!answer.ok && [answer.code, answer.leaderHttp, answer.epoch], [

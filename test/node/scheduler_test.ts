@@ -42,7 +42,7 @@ function rig() {
   return { clock, scheduler, turns, add, flushes: () => flushes };
 }
 
-Deno.test("a group that never runs out of work takes turns with all others", () => {
+Deno.test("a continuously busy group does not starve the others", () => {
   const { clock, scheduler, turns, add } = rig();
   add(1, 4, () => true);
   for (let group = 2; group <= 5; group++) {
@@ -55,10 +55,13 @@ Deno.test("a group that never runs out of work takes turns with all others", () 
   scheduler.wake(3);
   const before = turns.length;
   while (turns.length < before + 2) clock.step();
-  assert(turns.slice(before).includes(3), "one turn of the hot group at most comes first");
+  assert(
+    turns.slice(before).includes(3),
+    "a woken group waits for at most one turn of the busy group",
+  );
 });
 
-Deno.test("who joins a turn has its own within it, before the flush", () => {
+Deno.test("a group that joins a running turn is served before its flush", () => {
   const { clock, scheduler, turns, flushes } = rig();
   let joins = true;
   scheduler.add(1, {
@@ -73,12 +76,12 @@ Deno.test("who joins a turn has its own within it, before the flush", () => {
   clock.step();
   assertEquals([turns, flushes()], [[1, 2], 1]);
   scheduler.join(2);
-  assertEquals(turns.length, 2, "outside of a turn it is due in the next");
+  assertEquals(turns.length, 2, "outside a turn, join() schedules the next one");
   clock.step();
   assertEquals([turns, flushes()], [[1, 2, 2], 2]);
 });
 
-Deno.test("what a turn leaves to be flushed goes with its own flush", () => {
+Deno.test("a flush requested during a turn shares that turn's flush", () => {
   const { clock, scheduler, flushes } = rig();
   scheduler.add(1, { turn: () => scheduler.schedule() });
   scheduler.wake(1);
@@ -86,10 +89,10 @@ Deno.test("what a turn leaves to be flushed goes with its own flush", () => {
   assertEquals(flushes(), 1);
   scheduler.schedule();
   while (clock.step());
-  assertEquals(flushes(), 2, "outside of a turn it is a reason for one");
+  assertEquals(flushes(), 2, "outside a turn, schedule() causes a flush");
 });
 
-Deno.test("many hot groups share evenly, and the log is flushed after each stretch", () => {
+Deno.test("busy groups get equal shares, and the WAL is flushed after each time slice", () => {
   const { clock, scheduler, turns, add, flushes } = rig();
   for (let group = 0; group < 64; group++) {
     add(group, 4, () => true);
@@ -99,7 +102,7 @@ Deno.test("many hot groups share evenly, and the log is flushed after each stret
     const startedMs = clock.nowMs;
     const flushed = flushes();
     clock.step();
-    assert(clock.nowMs - startedMs <= 12, "a stretch is bounded");
+    assert(clock.nowMs - startedMs <= 12, "a time slice is bounded");
     assertEquals(flushes(), flushed + 1);
   }
   for (let group = 0; group < 64; group++) {
@@ -140,7 +143,7 @@ Deno.test("wake() gives each group one turn at the end of the round", async () =
   assertEquals(done, ["turn 1", "turn 2", "flush"]);
 });
 
-Deno.test("gather() runs the turn right behind the work, with what was due before", async () => {
+Deno.test("gather() runs a turn immediately after the work, including groups woken earlier", async () => {
   const { events, done, scheduler } = traced();
   scheduler.wake(2);
   scheduler.gather(() => {
@@ -152,7 +155,7 @@ Deno.test("gather() runs the turn right behind the work, with what was due befor
   assertEquals(done.length, 4);
 });
 
-Deno.test("gather() runs no turn for work that woke nobody", async () => {
+Deno.test("gather() runs no turn if the work woke no group", async () => {
   const { events, done, scheduler } = traced();
   scheduler.wake(2);
   scheduler.gather(() => done.push("work"));
@@ -176,7 +179,7 @@ Deno.test("a group that wakes itself in its turn gets the next one", async () =>
   assertEquals(done, ["turn 3", "flush", "turn 3", "flush"]);
 });
 
-Deno.test("what can wait is done after the flush, once", async () => {
+Deno.test("afterFlush() runs each callback once, after the flush", async () => {
   const { events, done, scheduler } = traced();
   const late = () => {
     done.push("late");
@@ -189,12 +192,12 @@ Deno.test("what can wait is done after the flush, once", async () => {
     },
   });
   scheduler.gather(() => scheduler.wake(3));
-  assertEquals(done, ["flush", "late", "flush"], "what comes of it is flushed, too");
+  assertEquals(done, ["flush", "late", "flush"], "the callback's output is flushed too");
   await events.runFor(1);
   assertEquals(done.length, 3);
 });
 
-Deno.test("what comes after the flush is bounded, and goes on after the next one", () => {
+Deno.test("work after a flush is time-limited, and continues after the next flush", () => {
   const { clock, scheduler, flushes } = rig();
   const done: number[] = [];
   scheduler.add(1, {

@@ -21,7 +21,7 @@ function rig() {
   return { scheduler, replica, transactions, standstill, answers, begin };
 }
 
-Deno.test("it comes when nothing is on its way, and no transaction is half done", async () => {
+Deno.test("a partition is drained once all proposals are applied and no transaction is prepared", async () => {
   const { scheduler, replica, transactions, answers, begin } = rig();
   replica.core.lastIndex = 6;
   replica.pendingProposals = 1;
@@ -38,7 +38,7 @@ Deno.test("it comes when nothing is on its way, and no transaction is half done"
   assertEquals(answers, [true]);
 });
 
-Deno.test("writes go on in their order, when it is over or has lasted too long", async () => {
+Deno.test("queued writes run in order when the barrier is lowered or times out", async () => {
   const { scheduler, transactions, standstill, answers, begin } = rig();
   const written: number[] = [];
   begin("a");
@@ -58,7 +58,7 @@ Deno.test("writes go on in their order, when it is over or has lasted too long",
   assertEquals([answers, standstill.isOn, written], [[true, false], false, [1, 2, 3]]);
 });
 
-Deno.test("there is one at a time, and writes have their turn between two", async () => {
+Deno.test("only one barrier is up at a time, with a cooldown between barriers", async () => {
   const { scheduler, standstill, answers, begin } = rig();
   begin("a");
   begin("b");

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { stepClockOf } from "../../src/node/step_clock.ts";
 
-Deno.test("a step looks at the clock once, whoever asks", async () => {
+Deno.test("all callers in one synchronous step share one clock read", async () => {
   let looks = 0;
   const clock = { monotonicMs: () => ++looks };
   const ask = () => stepClockOf(clock).monotonicMs();

@@ -42,12 +42,12 @@ function obstacle(change: Partial<ReplicaReport>, behind: Record<string, number>
   return stopObstacle(MAP, MAP.members[1].nodeId, reports);
 }
 
-Deno.test("a node may be stopped if the others are whole", () => {
+Deno.test("a node can be stopped if the other replicas are healthy", () => {
   assertEquals(obstacle({}), undefined);
   assertEquals(obstacle({}, { [MAP.members[2].nodeId]: 20 }), undefined, "a busy group");
 });
 
-Deno.test("a replica that learns, lags, is damaged or another one is not counted on", () => {
+Deno.test("a learner, or a lagging, damaged or replaced replica, does not count toward the quorum", () => {
   const lost = /partition 1 would lose its majority$/;
   assertMatch(obstacle({ role: "learner" }) ?? "", lost);
   assertMatch(obstacle({ trouble: "corrupt: x" }) ?? "", lost);
@@ -55,7 +55,7 @@ Deno.test("a replica that learns, lags, is damaged or another one is not counted
   assertMatch(obstacle({}, { [MAP.members[2].nodeId]: 5000 }) ?? "", lost);
 });
 
-Deno.test("a single copy is the last one, and members that don't answer are named", () => {
+Deno.test("the reason names an only replica and the members that did not respond", () => {
   const map = mapOf(1);
   const [{ nodeId: holder }] = map.partitions[1].replicas;
   const reports = new Map([[
@@ -71,5 +71,5 @@ Deno.test("a single copy is the last one, and members that don't answer are name
   ]]);
   const text = stopObstacle(map, holder, reports) ?? "";
   assertMatch(text, /partition 1 would lose its last complete copy/);
-  assertMatch(text, /No answer from n\d, n\d$/);
+  assertMatch(text, /No response from n\d, n\d$/);
 });

@@ -49,14 +49,14 @@ function rig(count: number, between: (drivers: Driver[], look: number) => void =
   return { drivers, parts, reads, read };
 }
 
-Deno.test("records come in the order of their keys, each partition asked once", async () => {
+Deno.test("records are returned in request order, with one read per partition", async () => {
   const { drivers, reads, read } = rig(3);
   for (const [i, driver] of drivers.entries()) driver.put(`${i}a`, `v${i}`);
   assertEquals(await read("2a", "0a", "1b", "1a", "0a"), ["v2", "v0", undefined, "v1", "v0"]);
   assertEquals(reads.map(({ partition }) => partition), [0, 1, 2]);
 });
 
-Deno.test("only what has changed is read again", async () => {
+Deno.test("only the partitions that changed are read again", async () => {
   const { drivers, reads, read } = rig(2, ([, second], look) => {
     if (look === 0) second.put("1a", "new");
   });
@@ -66,7 +66,7 @@ Deno.test("only what has changed is read again", async () => {
   assertEquals(reads.map(({ partition }) => partition), [0, 1, 1]);
 });
 
-Deno.test("a missing key that came and went between the looks is a change", async () => {
+Deno.test("a key that is created and deleted before validation counts as a change", async () => {
   const { drivers, reads, read } = rig(2, ([first], look) => {
     if (look > 0) return;
     first.put("0a", "for a moment");
@@ -77,7 +77,7 @@ Deno.test("a missing key that came and went between the looks is a change", asyn
   assertEquals(reads.length, 3);
 });
 
-Deno.test("a key whose time ends between the looks is a change, though no event tells of it", async () => {
+Deno.test("a key that expires before validation counts as a change, even without an event", async () => {
   const { drivers, read } = rig(2, ([first], look) => {
     if (look === 0) first.advance(1000);
   });
@@ -86,14 +86,14 @@ Deno.test("a key whose time ends between the looks is a change, though no event 
   assertEquals(await read("0a", "1a"), [undefined, "v"]);
 });
 
-Deno.test("keys that never rest are given up", async () => {
+Deno.test("the read gives up if keys keep changing", async () => {
   const { drivers, reads, read } = rig(2, ([first]) => void first.put("0a", "again"));
   drivers[0].put("0a", "once");
   assertEquals(await read("0a", "1a"), "restless");
   assertEquals(reads.length, 4);
 });
 
-Deno.test("partitions share the bytes of one answer, whoever has the long values", async () => {
+Deno.test("partitions share one size limit, however the large values are distributed", async () => {
   const { drivers, reads, read } = rig(3);
   const sized = (mebibytes: number) => "x".repeat(mebibytes * 1024 * 1024);
   drivers[0].put("0a", sized(30));
@@ -104,7 +104,7 @@ Deno.test("partitions share the bytes of one answer, whoever has the long values
   assertEquals(await read("0a", "1a", "2a"), "read-too-large");
 });
 
-Deno.test("below its level nothing is asked of a leader that might not know it", async () => {
+Deno.test("no request is sent below the required feature level", async () => {
   const { parts, reads } = rig(2);
   const older = { ...parts, service: { ...parts.service, levelOf: () => Level.Leases } };
   const answer = await twoLooks(older, ["0a", "1a"], OPTIONS);

@@ -50,14 +50,14 @@ async function found(pending: LocalEvents): Promise<string[] | string> {
   return answer.ok ? answer.events.map(({ key, revision }) => `${key}@${revision}`) : answer.code;
 }
 
-Deno.test("a wait ends with the changes of the turn that it waited for", async () => {
+Deno.test("a wait returns all matching changes of the batch that woke it", async () => {
   const replica = new Replica();
   const pending = replica.after(0, { kind: "prefix", prefix: "a" });
   for (const key of ["b", "a1", "b", "a2"]) replica.put(key);
   assertEquals(await found(pending), ["a1@2", "a2@4"]);
 });
 
-Deno.test("a replica behind its watcher shows nothing for the second time", async () => {
+Deno.test("a replica that lags behind its watcher does not repeat events", async () => {
   const replica = new Replica();
   replica.put("a");
   const pending = replica.after(3);
@@ -70,7 +70,7 @@ Deno.test("a replica behind its watcher shows nothing for the second time", asyn
   assertEquals(await found(late), ["g@7"]);
 });
 
-Deno.test("a wait says how far it has seen, and ends there when nudged", async () => {
+Deno.test("a wait reports its position, and nudge() ends it there", async () => {
   const replica = new Replica();
   const pending = replica.after(0, { kind: "key", key: "a" });
   assertEquals(pending.seen(), undefined);
@@ -81,7 +81,7 @@ Deno.test("a wait says how far it has seen, and ends there when nudged", async (
   assertEquals(answer.ok && [answer.events.length, answer.position.revision], [0, 1]);
 });
 
-Deno.test("a wait ends when the replica goes, or its state is replaced", async () => {
+Deno.test("a wait ends when the replica is removed or its state is replaced", async () => {
   const replica = new Replica();
   const replaced = replica.after(0);
   replica.hub.replaced();
@@ -92,7 +92,7 @@ Deno.test("a wait ends when the replica goes, or its state is replaced", async (
   assertEquals(await found(closed), "no-leader");
 });
 
-Deno.test("an ended wait leaves nothing behind", () => {
+Deno.test("a cancelled wait leaves no waiter registered", () => {
   const replica = new Replica();
   const waits = ["a", "b", "b"].map((prefix) => replica.after(0, { kind: "prefix", prefix }));
   for (const wait of waits) wait.cancel();

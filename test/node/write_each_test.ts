@@ -75,7 +75,7 @@ class Rig {
 
 const revisions = (answers) => answers.map((one) => one.ok ? one.applied.appliedIndex : one.code);
 
-Deno.test("changes of a partition go together, in their order, and each is answered in its place", async () => {
+Deno.test("writes are batched by partition in order, and results are returned in request order", async () => {
   const rig = new Rig();
   assertEquals(revisions(await rig.write("1a", "2a", "1b", "2b", "3a", "9x", "9y")), [
     ...[100, 200, 101, 201],
@@ -88,7 +88,7 @@ Deno.test("changes of a partition go together, in their order, and each is answe
   ]);
 });
 
-Deno.test("what may be sent again travels apart from what may not", async () => {
+Deno.test("idempotent and non-idempotent writes go in separate batches", async () => {
   const rig = new Rig();
   await rig.write(put("1a"), put("1b", SESSION), put("1c"), put("1d", SESSION));
   assertEquals(rig.runs.map(({ keys, isRepeatable }) => [...keys, isRepeatable]), [
@@ -97,17 +97,21 @@ Deno.test("what may be sent again travels apart from what may not", async () => 
   ]);
 });
 
-Deno.test("below their level, and while memory is full, changes go one by one", async () => {
+Deno.test("writes are sent individually below the feature level and while memory is full", async () => {
   const old = new Rig();
   old.level = Level.Commands;
   assertEquals(revisions(await old.write("1a", "1b")), [1, 2]);
   assertEquals(old.runs, []);
   const full = new Rig();
   full.outcome = failure("memory-full", "none", "full");
-  assertEquals(revisions(await full.write("1a", "1b")), [1, 2], "deletes among them go on");
+  assertEquals(
+    revisions(await full.write("1a", "1b")),
+    [1, 2],
+    "deletes in the batch could succeed",
+  );
 });
 
-Deno.test("changes that a leader refused while others entered its log look for the next one", async () => {
+Deno.test("writes of a batch that were rejected with not-leader are retried individually", async () => {
   const rig = new Rig();
   const answers = [
     answered(100),
@@ -119,7 +123,7 @@ Deno.test("changes that a leader refused while others entered its log look for t
   assertEquals(rig.singles, ["1b"]);
 });
 
-Deno.test("changes of locked keys wait by themselves, those of one key in their order", async () => {
+Deno.test("writes to locked keys wait separately, in order for each key", async () => {
   const rig = new Rig();
   rig.locked = ["1x", "1y"];
   const answers = await rig.writeOvertaking("1a", "1x", "1b", "1y", "1x");
@@ -128,7 +132,7 @@ Deno.test("changes of locked keys wait by themselves, those of one key in their 
   assertEquals(rig.singles, ["1y"]);
   rig.runs.length = 0;
   await rig.write("1a", "1x");
-  assertEquals(rig.runs.length, 1, "others wait with them");
+  assertEquals(rig.runs.length, 1, "without overtaking, the batch waits as a unit");
 });
 
 /** Creates a proposal of three writes, and records its responses. */
@@ -148,7 +152,7 @@ function proposed() {
 
 const APPLIED = { at: (place) => answered(10 + place).applied };
 
-Deno.test("changes that came into two entries are told of together, each with its own fate", () => {
+Deno.test("a batch that spans two entries gets one response with a result per write", () => {
   const { proposal, told } = proposed();
   proposal.failed(2, 1, { kind: "unknown", reason: "" });
   assertEquals(told, []);
@@ -158,7 +162,7 @@ Deno.test("changes that came into two entries are told of together, each with it
   assertEquals(told.length, 1);
 });
 
-Deno.test("if none of the changes was done, that is one failure", () => {
+Deno.test("a batch in which every write failed gets a single failure", () => {
   const refused = proposed();
   refused.proposal.failed(0, 1, { kind: "none", reason: "not-leader" });
   refused.proposal.failed(1, 2, { kind: "none", reason: "not-leader" });
@@ -170,6 +174,6 @@ Deno.test("if none of the changes was done, that is one failure", () => {
   assertEquals(
     doubtful.told,
     [failure("timeout", "unknown", "")],
-    "never none for what may be done",
+    "an unknown outcome takes precedence over none",
   );
 });

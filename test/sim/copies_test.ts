@@ -31,7 +31,7 @@ Deno.test("partitions get more copies and fewer again, and no write fails", asyn
     assertEquals(cluster.view(last).copies, 5);
     const risky = await set({ copies: 2 });
     assertEquals(risky.status, 409);
-    assertMatch(risky.json.detail, /a single lost disk can take acknowledged writes along/);
+    assertMatch(risky.json.detail, /losing a single disk can lose acknowledged writes/);
     assertEquals((await set({ copies: 3 })).json.survives, 1);
     await reach(3);
     assertEquals((await set({ copies: 7 })).json.missing, 2);

@@ -33,7 +33,9 @@ Deno.test("a far member is warned of once, and never suspected", async () => {
     const later = lines.slice(length);
     const suspicions = later.filter(({ message }) => message.startsWith("member is"));
     assertEquals(suspicions, []);
-    const warnings = lines.filter(({ message }) => message.startsWith("a member is far away"));
+    const warnings = lines.filter(({ message }) =>
+      message.startsWith("member has a high round-trip time")
+    );
     const told = warnings.map(({ node, fields }) => `${node}: ${fields.member}`).sort();
     assertEquals(told, ["far: n0", "far: n1", "far: n2", "n0: far", "n1: far", "n2: far"]);
     for (const { fields } of warnings) {

@@ -101,7 +101,10 @@ Deno.test("what would cost a partition its quorum, or the last copy, is refused 
     for (const action of ["remove", "drain"]) {
       const { status, json } = await change({ action, node: "n1" });
       assertEquals(status, 409, action);
-      assertMatch(json.detail, /^n1 can't go now: partition \d+ cannot be moved off the node: /);
+      assertMatch(
+        json.detail,
+        /^cannot drain or remove n1 now: partition \d+ cannot be moved off the node: /,
+      );
     }
     assertEquals((await change({ action: "remove", node: "nobody" })).status, 404);
     assertEquals((await change({ action: "remove", node: "n2" })).status, 200);
@@ -139,7 +142,7 @@ async function moveByHand(seed: number): Promise<void> {
     };
     await refused({ from: holders[0], to: "x" }, 404, /no member x/);
     await refused({ from: holders[0], to: free }, 404, /no partition 99/, 99);
-    await refused({ from: free, to: holders[0] }, 409, /holds no voter/);
+    await refused({ from: free, to: holders[0] }, 409, /has no voting replica/);
     await refused(
       { from: holders[0], to: holders[1] },
       409,
@@ -189,7 +192,7 @@ Deno.test("leadership is handed over by any node that is asked, or refused with 
     const path = `/cluster/partitions/${partition}/transfer`;
     const { status, json } = await cluster.post(cluster.nodes[0], path, { to: stranger });
     assertEquals(status, 409);
-    assertMatch(json.detail, /holds no voter/);
+    assertMatch(json.detail, /has no voting replica/);
   });
 });
 

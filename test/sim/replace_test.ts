@@ -105,7 +105,7 @@ Deno.test("a node whose replicas are the last ones may not be stopped, and says 
     assertEquals(await stoppable(cluster, asked), {
       stoppable: false,
       reason: "the cluster's map would lose its majority; partition 1 would lose its majority; " +
-        "partition 2 would lose its majority. No answer from n1",
+        "partition 2 would lose its majority. No response from n1",
     });
     other.crash();
     await cluster.run(2000);

@@ -127,7 +127,7 @@ Deno.test("the level rises at an operator's word, for sleeping groups too, and t
     await replace(cluster, n1, NEW);
     const early = await raise();
     assertEquals(early.status, 409);
-    assertMatch(early.json.detail, /held back by n2, which knows level 1/);
+    assertMatch(early.json.detail, /held back by n2, which supports only level 1/);
     await replace(cluster, n2, NEW);
     await stop(cluster, n0);
     await cluster.until(
@@ -138,7 +138,7 @@ Deno.test("the level rises at an operator's word, for sleeping groups too, and t
           name === "n0" && level === undefined
         ),
     );
-    assertMatch((await raise()).json.detail, /n0, which can't be asked/);
+    assertMatch((await raise()).json.detail, /n0, which is unreachable/);
     n0.start();
     await isReady(cluster, n0);
     await use(cluster, 1);

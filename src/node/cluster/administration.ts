@@ -48,7 +48,7 @@ export class Administration {
     }
     const obstacle = this.#drainObstacle(member);
     if (obstacle !== undefined) {
-      return failure("conflict", "none", `${member.name} can't go now: ${obstacle}`);
+      return failure("conflict", "none", `cannot drain or remove ${member.name} now: ${obstacle}`);
     }
     const kind = change.kind === "drain" ? "drainMember" : "leaveMember";
     return await this.#propose({ kind, nodeId }, timeoutMs);
@@ -77,10 +77,8 @@ export class Administration {
       return failure(
         "conflict",
         "none",
-        `with ${
-          copies === 1 ? "one copy" : `${copies} copies`
-        } a single lost disk can take acknowledged ` +
-          "writes along; force says that this is meant",
+        `with a replication factor of ${copies}, losing a single disk can lose acknowledged ` +
+          "writes; set force to accept that risk",
       );
     }
     const accepted = await this.#propose({ kind: "setReplication", copies }, timeoutMs);
@@ -111,7 +109,7 @@ export class Administration {
     if (target === undefined) return unknownMember(to);
     const leaving = entry.replicas.find(({ nodeId }) => nodeId === source.nodeId);
     if (leaving === undefined) {
-      return failure("conflict", "none", `${from} holds no voter of partition ${partition}`);
+      return failure("conflict", "none", `${from} has no voting replica of partition ${partition}`);
     }
     const command: BeginMove = {
       kind: "beginMove",
@@ -142,7 +140,7 @@ export class Administration {
       return unknownPartition(partition);
     }
     if (zone !== undefined && !map.members.some((member) => member.zone === zone)) {
-      return failure("conflict", "none", `no member is in a zone ${zone}`);
+      return failure("conflict", "none", `no member is in zone ${zone}`);
     }
     const wanted = zone === undefined ? {} : { zone };
     return await this.#propose({ kind: "preferZone", partition, ...wanted }, timeoutMs);

@@ -110,7 +110,7 @@ class Waiting {
     const isLong = this.#parts.platform.clock.monotonicMs() - this.#beganMs >= SILENCE_TOLD_MS;
     if (!refused && !isLong || this.#told.get(address) === reason) return;
     this.#told.set(address, reason);
-    this.#parts.platform.log.log("warn", "waiting for a first node", { peer: address, reason });
+    this.#parts.platform.log.log("warn", "waiting for an initial node", { peer: address, reason });
   }
 }
 
@@ -263,7 +263,7 @@ async function everyoneHolds(
         (why) => waiting.for(member.peer, why),
       );
       if (answer !== undefined && !answer.ok) {
-        parts.platform.log.log("warn", "a first node does not take the genesis", {
+        parts.platform.log.log("warn", "an initial node rejected the genesis record", {
           peer: member.name,
           reason: answer.reason,
         });

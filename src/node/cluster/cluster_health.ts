@@ -18,7 +18,7 @@ const LOST_INTERVAL_MS = 500;
 const LOST_AFTER_MS = 5000;
 /** Advice to the operator when a partition has no quorum left to repair it. */
 const LOST_REMEDY =
-  "bring what whole replicas still hold into a new cluster (deno task kv recover), or restore a " +
+  "recover the data of the healthy replicas into a new cluster (deno task kv recover), or restore a " +
   "backup (deno task kv restore); never put old copies of data directories back";
 
 interface ClusterHealthParts extends NodeParts {

@@ -83,10 +83,14 @@ export class LeaderTransfers {
     const { replica } = hosted;
     const name = topology.member(to)?.name ?? to;
     if (target === undefined || !replica.configuration.confState.voters.includes(target)) {
-      return failure("conflict", "none", `${name} holds no voter of partition ${partition}`);
+      return failure("conflict", "none", `${name} has no voting replica of partition ${partition}`);
     }
     if (target !== replica.id && !hears(replica.core, target)) {
-      return failure("conflict", "none", `${name} does not answer partition ${partition}'s leader`);
+      return failure(
+        "conflict",
+        "none",
+        `${name} is not responding to the leader of partition ${partition}`,
+      );
     }
     replica.transferLeadership(target);
     return { ok: true };

@@ -68,8 +68,8 @@ export class LevelKeeper {
     if (level === undefined || (level <= topology.map.level && heldBackBy.length > 0)) {
       const names = heldBackBy.map(({ name, level }) =>
         level === undefined
-          ? `${name}, which can't be asked`
-          : `${name}, which knows level ${level}`
+          ? `${name}, which is unreachable`
+          : `${name}, which supports only level ${level}`
       );
       return failure("conflict", "none", `the feature level is held back by ${names.join("; ")}`);
     }
@@ -148,7 +148,7 @@ export class LevelKeeper {
     const members = topology.map.members.map(({ nodeId }) => nodeId);
     if (level === Level.First) return { ok: true, changed: false, epoch: topology.epoch };
     const result = await metaProposals.propose({ kind: "raiseLevel", level, members }, timeoutMs);
-    if (result.ok) log.log("info", "the cluster's feature level", { level });
+    if (result.ok) log.log("info", "cluster feature level raised", { level });
     return result;
   }
 }

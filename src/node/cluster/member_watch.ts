@@ -99,12 +99,16 @@ export class MemberWatch {
     const far = topology.map.members.filter(({ nodeId }) => transport.distanceMs(nodeId) >= FAR_MS);
     for (const { nodeId, name } of far) {
       if (this.#far.get(nodeId) !== false) continue;
-      log.log("warn", "a member is far away: what needs its vote waits for it", {
-        member: name,
-        roundTripMs: Math.round(transport.distanceMs(nodeId)),
-        remedy:
-          "keep the voters in one region, and use client-side caches elsewhere (docs/how-to/edge-caching.md)",
-      });
+      log.log(
+        "warn",
+        "member has a high round-trip time: operations that need its acknowledgement will be slow",
+        {
+          member: name,
+          roundTripMs: Math.round(transport.distanceMs(nodeId)),
+          remedy:
+            "keep the voters in one region, and use client-side caches elsewhere (docs/how-to/edge-caching.md)",
+        },
+      );
     }
     this.#far = new Map(far.map(({ nodeId }) => [nodeId, this.#far.has(nodeId)]));
   }

@@ -62,7 +62,7 @@ export class Membership {
     let answer: ControlAnswer;
     try {
       answer = question === undefined
-        ? { ok: false, reason: "not a control question" }
+        ? { ok: false, reason: "malformed control request" }
         : await this.#answer(question);
     } catch (cause) {
       answer = { ok: false, reason: cause instanceof Error ? cause.message : String(cause) };
@@ -91,21 +91,23 @@ export class Membership {
       case "adopt":
         return await this.#adopt(question.clusterId, question.map);
       default:
-        return { ok: false, reason: "unknown control question" };
+        return { ok: false, reason: "unknown control request" };
     }
   }
 
   #mapAnswer(): ControlAnswer {
     const { topology } = this.#parts;
     const { clusterId } = this.#parts.keeper.record;
-    if (topology.epoch === 0) return { ok: false, reason: "this node knows no map yet" };
+    if (topology.epoch === 0) {
+      return { ok: false, reason: "this node does not have the cluster map yet" };
+    }
     return { ok: true, clusterId, map: new TextDecoder().decode(encodeMap(topology.map)) };
   }
 
   async #admit(question: JoinQuestion): Promise<ControlAnswer> {
     const { nodeId, details } = question;
     if (this.#parts.keeper.record.clusterId === "") {
-      return { ok: false, reason: "this node belongs to no cluster itself" };
+      return { ok: false, reason: "the seed node does not belong to a cluster" };
     }
     const command: MetaCommand = { kind: "addMember", nodeId, details };
     const result = await this.#parts.metaProposals.propose(command, 5000);
@@ -137,9 +139,9 @@ export class Membership {
       if (peer !== undefined && leader !== keeper.record.nodeId && !question.passedOn) {
         await askAddress(transport, peer, { ...question, passedOn: true });
       }
-      return `the name ${old.name} belongs to a member at ${old.peer}, until that one counts as lost`;
+      return `the name ${old.name} belongs to a member at ${old.peer} until that member is declared dead`;
     }
-    log.log("warn", "a member came back without its data: the old one leaves", {
+    log.log("warn", "a member restarted without its data: removing its old identity", {
       name: old.name,
       nodeId: old.nodeId,
     });
@@ -153,7 +155,9 @@ export class Membership {
       return { ok: false, reason: `this node belongs to cluster ${record.clusterId}` };
     }
     const decoded = decodeMap(utf8Bytes(map));
-    if (decoded.clusterId !== clusterId) return { ok: false, reason: "the map is another's" };
+    if (decoded.clusterId !== clusterId) {
+      return { ok: false, reason: "the map belongs to a different cluster" };
+    }
     if (record.clusterId === "") await this.#parts.keeper.save({ ...record, clusterId });
     this.#parts.topology.offer(decoded);
     return { ok: true };
@@ -186,7 +190,7 @@ export class Membership {
         this.#parts.log.log("info", "joined", { clusterId: answer.clusterId });
         return;
       }
-      const reason = why?.reason ?? answer?.reason ?? `${seed} gives no answer that makes sense`;
+      const reason = why?.reason ?? answer?.reason ?? `${seed} sent an invalid response`;
       const level = why?.refused ? "warn" : "info";
       if (reason !== lastReason) this.#parts.log.log(level, "not yet admitted", { seed, reason });
       lastReason = reason;
@@ -274,7 +278,7 @@ export class Membership {
     const { topology } = this.#parts;
     const answer = await askAddress(this.#parts.transport, peer, { ask: "identity" });
     if (answer?.identity === undefined) {
-      return failure("unknown-member", "none", `no Pontoon node answers at ${peer}`);
+      return failure("unknown-member", "none", `no Pontoon node responds at ${peer}`);
     }
     const { nodeId, details, clusterId } = answer.identity;
     if (clusterId !== "" && clusterId !== topology.map.clusterId) {

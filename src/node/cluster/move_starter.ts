@@ -85,7 +85,7 @@ export class MoveStarter {
     const status = health.status();
     const { steps, blocked } = planMoves(map, status);
     for (const { partition, reason } of blocked) {
-      log.log("debug", "a needed move is not possible", { partition, reason });
+      log.log("debug", "a required move is blocked", { partition, reason });
     }
     const admitted = admitSteps(map, steps, MOVE_LIMITS, this.#resting(nowMs));
     const commands: MetaCommand[] = admitted.map((step) => {

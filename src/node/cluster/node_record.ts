@@ -88,7 +88,9 @@ export class NodeRecordKeeper {
 function decode(bytes: Uint8Array): Partial<NodeRecord> {
   const { formatVersion, ...record } = JSON.parse(utf8TextOrUndefined(bytes) ?? "null");
   if (formatVersion !== FORMAT_VERSION) {
-    throw new Error(`Cannot read the node's record: format ${formatVersion} is not known here`);
+    throw new Error(
+      `Cannot read the node's record: format ${formatVersion} is not supported by this version`,
+    );
   }
   return record;
 }

@@ -104,7 +104,7 @@ export async function announce(parts: MembershipParts, seeds: readonly Address[]
         pauseMs = REFUSED_INTERVAL_MS;
         if (result.detail !== lastRefusal) {
           lastRefusal = result.detail;
-          parts.log.log("warn", "the cluster does not take this node's addresses", {
+          parts.log.log("warn", "the cluster rejected this node's addresses", {
             reason: result.detail,
           });
         }

@@ -59,7 +59,7 @@ const LEFT_OVER_MAX = 1_000;
  * participants cannot drain while it waits.
  */
 const HELD_UP: Failure = {
-  ...failure("busy", "none", "writes wait while a moment of all partitions is looked for"),
+  ...failure("busy", "none", "writes are paused while a consistent cut is taken"),
   keys: [],
 };
 
@@ -97,7 +97,7 @@ export class Ballot {
     // The bytes may belong to a network buffer that will be reused.
     const own = envelope.slice();
     const { command, timeMs: ageMs } = decodeEnvelope(own);
-    if (command.kind !== "prepare") throw new Error("Only a prepare asks for a vote");
+    if (command.kind !== "prepare") throw new Error("Cannot vote: the command is not a prepare");
     const nowMs = this.#parts.clock.monotonicMs();
     this.#ask({
       envelope: own,

@@ -228,7 +228,7 @@ export class Hosting {
   #giveUp(
     partition: PartitionId,
     replicaId: ReplicaId,
-    reason = "the record of it may have been lost with a damaged part of the log",
+    reason = "its data may have been in a damaged part of the log",
   ): void {
     const { wal, store, platform, scheduler } = this.#parts;
     platform.log.log("error", "replica may have lost acknowledged data: it waits to be replaced", {
@@ -316,7 +316,7 @@ export class Hosting {
     if (message.to !== hosted.replicaId) return;
     if (hasLostAcknowledged(hosted.replica.core, message)) {
       this.#end(hosted);
-      const reason = "its leader knows of acknowledged entries that the log here lacks";
+      const reason = "its log lacks entries that it had acknowledged to its leader";
       return this.#giveUp(partition, hosted.replicaId, reason);
     }
     hosted.replica.step(message, wallMs);

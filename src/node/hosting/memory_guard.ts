@@ -134,7 +134,7 @@ export class MemoryGuard {
     const cause = this.#isFull
       ? "the leader's memory is full: delete keys, or start it with a larger --memory-max"
       : this.#fullPartitions.has(partition)
-      ? "the partition holds as much as one can: delete keys"
+      ? "the partition has reached its maximum size: delete keys"
       : this.#parts.hasFullFollower(partition)
       ? "a follower's memory is full: delete keys, or start it with a larger --memory-max"
       : undefined;
@@ -176,8 +176,8 @@ export class MemoryGuard {
       this.#isFull = isFull;
       if (!isFull) this.#releaseIntervalMs = RELEASE_INTERVAL_MS_MIN;
       const fields = { maxBytes: this.#maxBytes, dataBytes };
-      if (isFull) this.#parts.log.log("warn", "memory is full: writes are refused", fields);
-      else this.#parts.log.log("info", "there is memory for writes again", fields);
+      if (isFull) this.#parts.log.log("warn", "memory is full: rejecting writes", fields);
+      else this.#parts.log.log("info", "memory is available again: accepting writes", fields);
     }
     this.#memoryFill = memoryFill;
     this.#fill = Math.max(memoryFill, partitionFill);
@@ -192,7 +192,7 @@ export class MemoryGuard {
     const neededBytes = MEMORY_MAX_BYTES_MIN + replicas * MEMORY_REPLICA_BYTES_MIN;
     if (replicas <= this.#toldReplicas || neededBytes <= this.#maxBytes) return;
     this.#toldReplicas = replicas;
-    this.#parts.log.log("warn", "the memory limit is too small for the replicas here", {
+    this.#parts.log.log("warn", "the memory limit is too small for this node's replicas", {
       maxBytes: this.#maxBytes,
       replicas,
       neededBytes,

@@ -80,8 +80,8 @@ export class RangeClearing {
       else if (clearing.forgottenMs !== undefined) {
         const { deletedCount } = clearing;
         settle({ ...applied, result: { kind: "cleared", id, deletedCount } });
-      } else if (!time.isLeading) settle(unfinished("another node goes on with it"));
-      else if (deadlineMs <= nowMs) settle(unfinished("it goes on"));
+      } else if (!time.isLeading) settle(unfinished("the new leader continues the deletion"));
+      else if (deadlineMs <= nowMs) settle(unfinished("the deletion continues"));
       else this.#waiters.push(waiter);
     }
   }

@@ -220,7 +220,10 @@ export class ReplicaOpener {
     const levelKnown = this.#levelKnown;
     return {
       apply: (index, term, data) => {
-        assert(levelOfEntry(data) <= levelKnown, "no node meets an entry that it does not know");
+        assert(
+          levelOfEntry(data) <= levelKnown,
+          "a node must never apply an entry above its feature level",
+        );
         const result = machine.apply(index, term, data);
         topology.offer(machine.map);
         return result;

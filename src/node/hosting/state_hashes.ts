@@ -43,11 +43,15 @@ export async function stateHashes(
   for (const hosted of chosen) {
     if (hosted === undefined || hosted.kind === "damaged") {
       if (wanted === undefined) continue; // a damaged replica has no state to compare
-      return failure("conflict", "none", "this node holds no whole replica of the partition");
+      return failure("conflict", "none", "this node has no healthy replica of the partition");
     }
     const hash = await hashOf(hosted, wanted?.applied ?? 0, clock, deadlineMs);
     if (hash === undefined) {
-      return failure("unavailable", "none", "the replica was not far enough in time");
+      return failure(
+        "unavailable",
+        "none",
+        "the replica did not reach the requested index in time",
+      );
     }
     partitions.push(hash);
   }

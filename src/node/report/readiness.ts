@@ -61,16 +61,17 @@ export function troublesOf(
     troubles.push({ code: "no-leader", detail });
   }
   if (wal.diskLow) {
-    const detail = "the disk is almost full: writes to partitions led here are refused";
+    const detail =
+      "the disk is almost full: writes to partitions that this node leads are rejected";
     troubles.push({ code: "disk-full", detail });
   }
   if (memory.isFull) {
-    const detail = "the memory is full: values are refused for partitions led here";
+    const detail = "the memory is full: new values are rejected in partitions that this node leads";
     troubles.push({ code: "memory-full", detail });
   }
   if (wal.diskSlow) {
     const detail =
-      "the disk is slow: nodes with quicker ones lead, if there are any, until it was quick for a minute";
+      "the disk is slow: leadership moves to nodes with faster disks, if any, until it has been fast for a minute";
     troubles.push({ code: "disk-slow", detail });
   }
   return troubles;
@@ -134,21 +135,21 @@ export class Holdings {
     }
     if (topology.member(record.nodeId) === undefined) return "not a member of the cluster";
     // One leaderless partition is no reason to turn away requests for all the others.
-    if (this.#isWhole && isCutOff(hosting)) return "no leader in reach";
+    if (this.#isWhole && isCutOff(hosting)) return "no leader is reachable";
     for (const hosted of hosting.all()) {
       if (!this.#counts(hosted.partition)) continue;
       const obstacle = this.#obstacleIn(hosted);
       if (obstacle !== undefined) return `partition ${hosted.partition}: ${obstacle}`;
     }
-    if (hosting.awaitsNewestMap) return "the log is damaged: asking the meta group what it held";
+    if (hosting.awaitsNewestMap) {
+      return "the log is damaged: waiting for the meta group to confirm which replicas it held";
+    }
     if (this.#isWhole) return undefined;
     const missing = topology.index.hostedBy(record.nodeId)
       .find(({ partition }) => this.#counts(partition) && hosting.get(partition) === undefined);
     if (missing !== undefined) return `partition ${missing.partition}: no replica yet`;
     const planned = record.wasWhole ? 0 : this.#copiesToCome();
-    return planned === 0
-      ? undefined
-      : `${planned} partitions still lack the copy that it will hold`;
+    return planned === 0 ? undefined : `${planned} partitions still need a replica on this node`;
   }
 
   /**

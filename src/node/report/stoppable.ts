@@ -50,7 +50,7 @@ export function stopObstacle(
   const named = costs.slice(0, NAMED_MAX).join("; ") + (rest > 0 ? `; and ${rest} more` : "");
   const silent = map.members.filter((member) => !reports.has(member.nodeId));
   if (silent.length === 0) return named;
-  return `${named}. No answer from ${silent.map(({ name }) => name).join(", ")}`;
+  return `${named}. No response from ${silent.map(({ name }) => name).join(", ")}`;
 }
 
 function byPartition(reports: Reports): Map<number, Map<NodeId, ReplicaReport>> {

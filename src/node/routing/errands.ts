@@ -13,7 +13,7 @@ import type { Router } from "./router.ts";
 /** Executes a forwarded command and returns its response. Never rejects. */
 export type ErrandListener = (request: Uint8Array) => Promise<Uint8Array>;
 
-const CLOSED = failure("unavailable", "none", "the node that was asked has no such door");
+const CLOSED = failure("unavailable", "none", "the leader's node does not run this frontend");
 
 class Errand implements Operation<ErrandAnswer> {
   readonly changes = true;

@@ -68,14 +68,18 @@ export class MetaProposals {
   proposeHere(command: Uint8Array, timeoutMs: number): Promise<MetaResult | Failure> {
     const meta = this.#parts.hosting.meta();
     if (meta === undefined) {
-      return Promise.resolve(failure("not-leader", "none", "no meta replica lives here"));
+      return Promise.resolve(
+        failure("not-leader", "none", "this node has no replica of the meta group"),
+      );
     }
     const deadlineMs = this.#parts.clock.monotonicMs() + timeoutMs;
     return new Promise((settle) => {
       meta.replica.propose(command, deadlineMs, (outcome) => {
         if (outcome.kind === "applied" && outcome.result !== undefined) settle(outcome.result);
         else if (outcome.kind === "none") settle(failure("not-leader", "none", outcome.reason));
-        else settle(failure("timeout", "unknown", "the meta group did not commit it in time"));
+        else {settle(
+            failure("timeout", "unknown", "the meta group did not commit the command in time"),
+          );}
       });
     });
   }

@@ -113,8 +113,9 @@ export class Moments {
       const views = new Map(partitions.map((one, i) => [one, first[i]]));
       return { ok: true, id: look.id, partitions: views };
     }
-    const detail = "no moment of all partitions was found: writes or transactions were under way " +
-      `all the time in partition ${restless.slice(0, 5).join(", ")}`;
+    const detail =
+      "no consistent cut was found: writes or transactions were continuously in progress " +
+      `in partition ${restless.slice(0, 5).join(", ")}`;
     return failure("busy", "none", detail);
   }
 

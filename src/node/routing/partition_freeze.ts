@@ -35,7 +35,7 @@ export async function freezePartition(
 ): Promise<FrozenPartition | Failure> {
   const { clock, hosted, nodeId, leaderHttp } = parts;
   if (hosted === undefined || !isWhole(hosted)) {
-    const detail = "this node holds no whole replica of the partition";
+    const detail = "this node has no healthy replica of the partition";
     return { ...NOT_LEADER, detail, leaderHttp };
   }
   const deadlineMs = clock.monotonicMs() + options.timeoutMs;
@@ -44,7 +44,7 @@ export async function freezePartition(
   const { replica, data } = hosted;
   while (!replica.serving || replica.appliedIndex < index) {
     if (clock.monotonicMs() >= deadlineMs) {
-      return failure("unavailable", "none", "the replica was not far enough in time");
+      return failure("unavailable", "none", "the replica did not catch up with the leader in time");
     }
     await new Promise<void>((resolve) => clock.setTimer(POLL_MS, resolve));
   }
@@ -85,11 +85,11 @@ export function salvagePartition(
   hosted: HostedData | undefined,
 ): FrozenPartition | Failure {
   if (hosted === undefined || !isWhole(hosted)) {
-    return { ...NOT_LEADER, detail: "this node holds no whole replica of the partition" };
+    return { ...NOT_LEADER, detail: "this node has no healthy replica of the partition" };
   }
   const { data, partition, replica } = hosted;
   if (replica.leader !== NONE) {
-    return failure("conflict", "none", "the partition has a leader: a backup holds all of it");
+    return failure("conflict", "none", "the partition has a leader: take a regular backup instead");
   }
   const salvaged = new StoreMachine(Level.First, READABLE_LEVEL);
   salvaged.store.replace(data.store.freeze());

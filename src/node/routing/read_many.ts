@@ -55,7 +55,7 @@ export class HeldReads {
     if (this.#held.size >= TOGETHER_HELD_MAX) {
       release();
       return encodePiece(
-        { ...failure("overloaded", "none", "the leader holds too many long answers") },
+        { ...failure("overloaded", "none", "the leader has too many large responses in flight") },
         [],
       );
     }
@@ -69,7 +69,9 @@ export class HeldReads {
   next(read: number, received: number): Uint8Array {
     const held = this.#held.get(read);
     if (held === undefined) {
-      return encodePiece({ ...failure("unavailable", "none", "the answer is held no more") }, []);
+      return encodePiece({
+        ...failure("unavailable", "none", "the rest of the response has expired"),
+      }, []);
     }
     held.timer.cancel();
     const end = received + pieceLength(held.items, received);
@@ -102,7 +104,9 @@ export async function readWhole(
 ): Promise<ManyReadAnswer | Failure> {
   for (;;) {
     const leftMs = deadlineMs - clock.monotonicMs();
-    if (leftMs <= 0) return failure("unavailable", "none", "the answer did not come whole in time");
+    if (leftMs <= 0) {
+      return failure("unavailable", "none", "the complete response did not arrive in time");
+    }
     const first = await begin(leftMs);
     if (!first.ok || !("items" in first)) return first;
     const items = await pulled(clock, transport, first, deadlineMs, inPlace);

@@ -35,7 +35,7 @@ export function splitIntoParts(
   };
   for (const compare of command.compares) partOf(compare.key).compares.push(compare);
   for (const [place, operation] of command.then.entries()) {
-    assert("key" in operation, "an operation that may span partitions names its key");
+    assert("key" in operation, "an operation of a cross-partition transaction must have a key");
     const part = partOf(operation.key);
     part.then.push(operation);
     part.places.push(place);

@@ -42,12 +42,12 @@ export function refused(code: Failure["code"], detail: string): Vote {
 const UNPREPARED: Record<Extract<CommandResult, { kind: "unprepared" }>["reason"], Vote> = {
   void: {
     kind: "busy",
-    failure: failure("unavailable", "none", "the attempt was given up by a partition"),
+    failure: failure("unavailable", "none", "a participant has already aborted the attempt"),
   },
-  full: refused("overloaded", "a partition has too many transactions that are not settled"),
+  full: refused("overloaded", "a partition has too many unresolved transactions"),
   leased: refused(
     "conflict",
-    "keys with a lease can't be part of a transaction over several partitions",
+    "keys with a lease can't be part of a cross-partition transaction",
   ),
 };
 
@@ -117,7 +117,7 @@ export function mergeResults(
   const applied = new Map<PartitionId, LogIndex>();
   for (const [i, { partition, places }] of parts.entries()) {
     const { result, appliedIndex } = answers[i].applied;
-    assert(result.kind === "txn" && result.succeeded, "a committed part applies");
+    assert(result.kind === "txn" && result.succeeded, "a committed part must apply successfully");
     for (const [at, place] of places.entries()) results[place] = result.results[at];
     applied.set(partition, appliedIndex);
   }

@@ -1,12 +1,12 @@
-// The results of one entry's changes, in columns: an object for each would cost more than applying it, and as a
-// rule few are asked for.
+// Compact results of the writes in one batched entry. Most results are stored as a one-byte code,
+// because allocating an object for each would cost more than applying the write, and few are read.
 
 import type { LogIndex } from "../base/ids.ts";
 import type { Applied, CommandResult } from "./types.ts";
 
-/** The result of a change without condition. */
+/** Result code of an unconditional write. */
 export const enum ChangeCode {
-  /** Any other result: kept as an object. */
+  /** Any other result, which is stored as an object. */
   Other = 0,
   Created = 1,
   Replaced = 2,
@@ -14,7 +14,7 @@ export const enum ChangeCode {
   NotFound = 4,
 }
 
-/** Results by the places of the changes in their entry. */
+/** Results indexed by the position of each write in its entry. */
 export class ChangeResults {
   readonly index: LogIndex;
   readonly #codes: Uint8Array;
@@ -44,9 +44,9 @@ export class ChangeResults {
   }
 }
 
-/** What the code of a change in the entry at `index` stands for. */
+/** Expands the code of a write in the entry at `index` into its result. */
 export function resultOf(code: ChangeCode, index: LogIndex): CommandResult {
-  const revision: number = index; // a revision is the log index of the change
+  const revision: number = index; // A revision is the log index of the change.
   switch (code) {
     case ChangeCode.Deleted:
       return { kind: "deleted", revision };

@@ -1,5 +1,7 @@
-// Ranges that are being cleared, in steps that any leader goes on with, and for a while those that were. Owns how far
-// each has come. A clearing is not atomic: it removes what was written before its first entry, a piece at a time.
+// Incremental range deletion: the replicated progress of running and recently finished deletions.
+//
+// A deletion advances in bounded steps, so any leader can continue it. It is not atomic. It removes
+// only keys that were written before its first entry (invariant: incremental-range-deletion).
 
 import type { Revision } from "../base/ids.ts";
 import { CLEARINGS_MAX, IDEMPOTENCY_RETENTION_MS } from "../base/limits.ts";
@@ -8,28 +10,30 @@ import type { Locks } from "./spread/locks.ts";
 import type { Records } from "./records/records.ts";
 import type { Key, PartitionTimeMs, SteadyTimeMs } from "./types.ts";
 
-/** Never changed once stored. */
+/** Immutable state of one range deletion. */
 export interface Clearing {
-  /** The revision of its first entry: keys with a lower one are removed. */
+  /**
+   * Revision of the entry that started the deletion. Only keys with a lower revision are removed.
+   */
   readonly id: Revision;
-  /** Where the next step begins. */
+  /** Key at which the next step starts. */
   readonly next: Key;
-  /** Exclusive; `""`: no bound. */
+  /** Exclusive end of the range, or `""` for no bound. */
   readonly end: Key;
   readonly deletedCount: number;
-  /** Set once all is done: until when that is remembered. */
+  /** Steady time at which this record is dropped. It is set when the deletion finishes. */
   readonly forgottenMs?: SteadyTimeMs;
 }
 
 export class Clearings {
-  /** By id. */
+  /** Deletions in ascending order of ID. */
   #all: readonly Clearing[];
 
   constructor(all: readonly Clearing[] = []) {
     this.#all = all;
   }
 
-  /** Costs nothing: what is stored is never changed. */
+  /** Returns a copy in constant time. The array is never modified in place, so it can be shared. */
   clone(): Clearings {
     return new Clearings(this.#all);
   }
@@ -42,14 +46,14 @@ export class Clearings {
     return this.#all.find((one) => one.id === id);
   }
 
-  /** The one that the next step belongs to. */
+  /** Oldest unfinished deletion, which the next step advances. */
   get current(): Clearing | undefined {
     return this.#all.length === 0
       ? undefined
       : this.#all.find(({ forgottenMs }) => forgottenMs === undefined);
   }
 
-  /** Adds a clearing, later than all others. False if there are too many that are not done. */
+  /** Adds a deletion with the highest ID so far. Returns false if too many are unfinished. */
   begin(clearing: Clearing): boolean {
     if (this.#all.length >= CLEARINGS_MAX) {
       const done = this.#all.findIndex(({ forgottenMs }) => forgottenMs !== undefined);
@@ -60,17 +64,17 @@ export class Clearings {
     return true;
   }
 
-  /** Replaces the one with the same id. */
+  /** Replaces the deletion that has the same ID. */
   update(clearing: Clearing): void {
     this.#all = this.#all.map((one) => one.id === clearing.id ? clearing : one);
   }
 
-  /** The clearing is done. */
+  /** Marks a deletion as finished, and starts its retention period. */
   finish(clearing: Clearing, steadyMs: SteadyTimeMs): void {
     this.update({ ...clearing, forgottenMs: steadyMs + IDEMPOTENCY_RETENTION_MS });
   }
 
-  /** Forgets those that were done long ago. */
+  /** Drops finished deletions whose retention has expired. */
   purge(steadyMs: SteadyTimeMs): void {
     if (this.#all.length === 0) return;
     const isOver = ({ forgottenMs }: Clearing) =>
@@ -80,8 +84,9 @@ export class Clearings {
 }
 
 /**
- * The next step of a clearing, which looks at up to `limit` records and ends before a locked one: the keys to remove, and where the step after it
- * begins; undefined if the range is done.
+ * Plans the next step of a deletion, which scans up to `limit` records and stops at a locked key.
+ * Returns the keys to remove and the start of the following step, which is undefined at the end of
+ * the range.
  */
 export function stepOf(
   { id, next, end }: Clearing,
@@ -95,13 +100,13 @@ export function stepOf(
   let examined = 0;
   for (const record of records.range(next, end === "" ? undefined : end)) {
     if (examined === limit) break;
-    // The next step begins with it: what becomes of it is not known yet.
+    // The next step starts at the locked key, whose transaction is still unresolved.
     if (locks.has(record.key)) return { doomed, next: record.key };
     examined++;
     last = record.key;
-    // Expired keys are left to the reaper; what was written after the clearing began stays.
+    // Expired keys are left to the reaper, and keys written after the deletion started are kept.
     if (record.revision < id && isLiveAt(record, timeMs)) doomed.push(last);
   }
-  // No key lies between a key and the same key with a zero byte appended.
+  // Appending a zero byte gives the immediate successor of a key.
   return { doomed, next: examined < limit || last === undefined ? undefined : last + "\0" };
 }

@@ -1,6 +1,9 @@
-// The watch history of a partition: its latest changes in order, bounded in events and bytes (RULES 22).
-// Replicated state: what is kept and what is dropped depends on the log alone. The changes themselves are the
-// records and removals in the partition's pages; this holds their places, and pins their pages.
+// The watch history of a partition: a ring buffer of its latest changes, bounded in count and
+// bytes.
+//
+// The history is replicated state, so what it retains depends only on the log (invariant:
+// replicated-watch-history). Events are not copied. The ring holds the addresses of records and
+// tombstones in the record heap, and pins their pages.
 
 import type { Revision } from "../base/ids.ts";
 import { HISTORY_BYTES_MAX, HISTORY_EVENTS_MAX, WATCH_EXAMINED_MAX } from "../base/limits.ts";
@@ -9,45 +12,49 @@ import { SharedWords } from "./entries/shared_words.ts";
 import type { Key, WatchEvent, WatchFilter } from "./types.ts";
 import { storedLength } from "./value.ts";
 
-/** What an event counts beside its key and value. */
+/** Fixed cost of an event, in addition to its key and value. */
 const EVENT_OVERHEAD_BYTES = 64;
 
-/** A place in the history: all changes up to and including it were seen. */
+/**
+ * Position in the history. A watcher at this position has seen all changes up to and including it.
+ */
 export interface WatchPosition {
   readonly revision: Revision;
   readonly subIndex: number;
 }
 
-/** Sub-index of a position after every change of its revision. */
+/** Sub-index that sorts after every change of a revision. */
 export const WHOLE_REVISION = 0xffffffff;
 
-/** What one read of the history is bounded by. */
+/** Limits of one read of the history. */
 export interface HistoryBounds {
   readonly eventsMax: number;
-  /** Changes looked at, wanted or not. */
+  /** Maximum number of events examined, whether or not they match the filter. */
   readonly examinedMax: number;
-  /** The read ends with the event whose key and value reach this size. */
+  /** Size of keys and values at which the read ends, after the event that reaches it. */
   readonly sizeBytesMax: number;
 }
 
-/** One piece of the history. */
+/** Result of one bounded read. */
 export interface HistoryPiece {
   readonly events: WatchEvent[];
-  /** Everything up to it was looked at; undefined if everything kept was. */
+  /**
+   * Position of the last event examined, or undefined if the read reached the end of the history.
+   */
   readonly resume: WatchPosition | undefined;
 }
 
-/** Whether `filter` wants changes of `key`. */
+/** Returns whether `filter` matches `key`. */
 export function wants(filter: WatchFilter, key: Key): boolean {
   return filter.kind === "key" ? key === filter.key : key.startsWith(filter.prefix);
 }
 
-/** The latest changes and the position of the newest one that was dropped. */
+/** The retained events, and the position of the newest dropped event. */
 export class History {
   readonly #heap: RecordHeap;
   /**
-   * A ring of HISTORY_EVENTS_MAX pairs of place and sub-index; `#count` of them from `#first` on.
-   * *Invariant:* positions ascend strictly.
+   * Ring of up to `HISTORY_EVENTS_MAX` pairs of record address and sub-index. It holds `#count`
+   * pairs starting at `#first`, in strictly ascending order of position.
    */
   #ring: SharedWords;
   #first = 0;
@@ -56,7 +63,7 @@ export class History {
   #floorRevision: Revision = 0;
   #floorSubIndex = 0;
 
-  /** @param heap has what `append` is given */
+  /** @param heap the heap that contains the records passed to `append` */
   constructor(heap: RecordHeap, ring = new SharedWords()) {
     this.#heap = heap;
     this.#ring = ring;
@@ -66,22 +73,25 @@ export class History {
     return this.#count;
   }
 
-  /** What the kept events count against the limit. */
+  /** Accounted size of the retained events. */
   get sizeBytes(): number {
     return this.#sizeBytes;
   }
 
-  /** The newest dropped position: a watcher that has not seen it has missed a change. */
+  /** Position of the newest dropped event. A watcher before this position has missed a change. */
   get floor(): WatchPosition {
     return { revision: this.#floorRevision, subIndex: this.#floorSubIndex };
   }
 
-  /** The revision of `floor`. */
+  /** Revision of `floor`. */
   get floorRevision(): Revision {
     return this.#floorRevision;
   }
 
-  /** A copy that later changes of either side do not touch; `heap` is a clone made in the same step. */
+  /**
+   * Returns an isolated copy. `heap` must be a clone of this history's heap, taken at the same
+   * time.
+   */
   clone(heap: RecordHeap): History {
     const copy = new History(heap, this.#ring.clone());
     copy.#first = this.#first;
@@ -92,13 +102,13 @@ export class History {
     return copy;
   }
 
-  /** Restores the floor when a history is rebuilt from an image, before the first append. */
+  /** Restores the floor from a snapshot. Call it before the first `append`. */
   resetFloor(floor: WatchPosition): void {
     this.#floorRevision = floor.revision;
     this.#floorSubIndex = floor.subIndex;
   }
 
-  /** Adds the change at `place`, later than all before, and drops what goes beyond the bounds. */
+  /** Appends the change at the address `place`, and drops the oldest events beyond the limits. */
   append(place: Place, subIndex: number): void {
     if (this.#count === HISTORY_EVENTS_MAX) this.#dropFirst();
     const at = 2 * ((this.#first + this.#count) % HISTORY_EVENTS_MAX);
@@ -110,13 +120,13 @@ export class History {
     while (this.#sizeBytes > HISTORY_BYTES_MAX && this.#count > 1) this.#dropFirst();
   }
 
-  /** Drops the oldest changes, `limit` at most, until the others count no more than `sizeBytes`. */
+  /** Drops up to `limit` of the oldest events, until the rest take at most `sizeBytes`. */
   trim(sizeBytes: number, limit: number): void {
     for (let i = 0; i < limit && this.#count > 0 && this.#sizeBytes > sizeBytes; i++) {
       this.#dropFirst();
     }
     if (this.#count > 0) return;
-    // A ring that has gone round takes half a megabyte, however little is in it.
+    // A ring that has wrapped around takes 512 KiB even when empty, so it is released.
     this.#ring = new SharedWords();
     this.#first = 0;
   }
@@ -138,7 +148,7 @@ export class History {
     this.#heap.unpin(place);
   }
 
-  /** Of the change number `i` from the oldest on. */
+  /** Returns the record address of the event at index `i`, where 0 is the oldest. */
   #placeOf(i: number): Place {
     return this.#ring.get(2 * ((this.#first + i) % HISTORY_EVENTS_MAX));
   }
@@ -152,14 +162,14 @@ export class History {
     return this.#heap.pageOf(place).revision(this.#heap.offsetOf(place));
   }
 
-  /** Everything kept, oldest first. */
+  /** Yields all retained changes, oldest first. */
   *changes(): Generator<{ readonly place: Place; readonly subIndex: number }> {
     for (let i = 0; i < this.#count; i++) {
       yield { place: this.#placeOf(i), subIndex: this.#subIndexOf(i) };
     }
   }
 
-  /** The event that watchers are shown for the change at `place`. */
+  /** Decodes the change at the address `place` into a watch event. */
   eventAt(place: Place, subIndex: number): WatchEvent {
     const page = this.#heap.pageOf(place);
     const at = this.#heap.offsetOf(place);
@@ -182,17 +192,15 @@ export class History {
     };
   }
 
-  /**
-   * Up to `limit` events after `position`, oldest first; undefined if some of them are gone.
-   */
+  /** Returns up to `limit` events after `position`, or undefined if some of them were dropped. */
   after(position: WatchPosition, limit: number): WatchEvent[] | undefined {
     const bounds = { eventsMax: limit, examinedMax: Infinity, sizeBytesMax: Infinity };
     return this.read(position, undefined, bounds)?.events;
   }
 
   /**
-   * Events after `position` that `filter` wants (undefined: all), oldest first, as far as `bounds`
-   * allow; undefined if some events after `position` are gone, wanted or not.
+   * Returns the events after `position` that match `filter`, oldest first and within `bounds`.
+   * Returns undefined if any event after `position` was dropped, whether or not it matched.
    */
   read(
     position: WatchPosition,
@@ -226,8 +234,8 @@ export class History {
   }
 
   /**
-   * Whether one of `keys` may have been changed after `revision`: also if that is no longer kept, or takes too long to
-   * find out.
+   * Returns whether any of `keys` may have changed after `revision`. Conservatively returns true if
+   * the history does not reach back that far, or has too many events to examine.
    */
   mayHaveChanged(keys: ReadonlySet<Key>, revision: Revision): boolean {
     if (revision < this.#floorRevision) return true;
@@ -240,7 +248,9 @@ export class History {
     return false;
   }
 
-  /** Whether the key may have been set after `revision`: also if that is no longer kept. */
+  /**
+   * Returns whether `key` may have been put after `revision`, which includes too short a history.
+   */
   mayHavePut(key: Key, revision: Revision): boolean {
     if (revision < this.#floorRevision) return true;
     for (
@@ -251,14 +261,14 @@ export class History {
       const place = this.#placeOf(i);
       const page = this.#heap.pageOf(place);
       const at = this.#heap.offsetOf(place);
-      // Lengths tell most keys apart, and a whole history has to be looked through in a moment.
+      // This loop may scan the entire history. Comparing lengths first avoids decoding most keys.
       if (page.keyLength(at) !== key.length || page.removal(at) !== undefined) continue;
       if (page.key(at) === key) return true;
     }
     return false;
   }
 
-  /** Whether `key` changes again after `position` within the same revision. */
+  /** Returns whether `key` changes again after `position` within the same revision. */
   changesAgain(key: Key, position: WatchPosition): boolean {
     for (let i = this.#firstAfter(position); i < this.#count; i++) {
       if (this.#revisionOf(i) !== position.revision) return false;
@@ -268,7 +278,7 @@ export class History {
     return false;
   }
 
-  /** The number of the first change after `position`, `#count` if there is none. */
+  /** Returns the index of the first event after `position`, or `#count` if there is none. */
   #firstAfter({ revision, subIndex }: WatchPosition): number {
     let low = 0;
     let high = this.#count;

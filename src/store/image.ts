@@ -1,35 +1,41 @@
-// The binary form of a partition's whole state, as snapshots carry it: chunks of whole items, the same
-// bytes for the same state. Owns the layout; the file around it, checksums included, is the snapshot
-// layer's.
+// Snapshot codec: serializes a partition's entire state as chunks of complete items. Equal states
+// produce equal bytes. The snapshot layer adds the surrounding file and its checksums.
 //
-// Each item begins with a type byte, and types never go down; records and changes ascend strictly,
-// others do not repeat.
-// Numbers are as in envelope.ts, values as in value.ts; a session id is 16 bytes:
-//   1 header   feature level u8 (base/levels.ts) | partition time | floor revision | floor sub-index
-//   2 record   key | revision | create revision | expiry (0: none) | content type | value
-//   3 session  id | acknowledged through | last used, ms
-//   4 outcome in a session   id | sequence | outcome
-//   5 outcome of a bare key  u8 length, key | forgotten from, ms | outcome
-//   6 purge    time | kind u8: 0 key, 1 session | u8 length, key or session id in hex
-//   7 change   revision | sub-index u32 | kind u8: 0 put, 1 delete, 2 expire, 3 current | key
-//              | for put: create revision | expiry | content type | value; current is the put that made
-//              the key's record
-//   8 end      counts of items 2 to 7: 6 x f64
+// Each item starts with a type byte. Types appear in ascending order, except that the end item is
+// last. Records and changes are strictly ascending, and other items must be unique. Numbers are
+// encoded as in `envelope.ts` and values as in `value.ts`. A session ID takes 16 bytes.
 //
-// From feature level `Leases` on the header goes on with the sum of the steps, ms | term of the last entry, and these
-// items stand before the end, which counts them, too: 9 x f64.
-//   9 lease       id | time to live, ms | end in steady time | key
-//   10 leased key lease | revision of its record | key
-//   11 clearing   id | next key | end | deleted | forgotten from, ms (0: not done)
-// From feature level `Transactions` on these follow, and the end counts them, too: 12 x f64.
-//   12 prepared   feature level u8 | u32 length, its log entry
-//                 | veto (spread/veto.ts), if the entry is of level `BindingVotes` or later
-//   13 committed  attempt | partitions (transactions_codec.ts) | time, ms
-//   14 promise    attempt
-// From feature level `LongValues` on also, and counted by the end:
-//   15 items      key of a long value | u32 length, an edit that adds items at the end of a list (long/edits.ts)
-// From feature level `Owners` on, items 3 to 6 and 9 begin with an owner (owners.ts) after their type.
-//   outcome:   fingerprint 16 | index | result (result_codec.ts)
+//   1 header    feature level u8 | partition time | floor revision | floor sub-index
+//   2 record    key | revision | create revision | expiry (0: none) | content type | value
+//   3 session   ID | acknowledged through | last used, ms
+//   4 result in a session           session ID | sequence | result
+//   5 result of a sessionless key   u8 length, key | expiry, ms | result
+//   6 purge     time | kind u8 (0 key, 1 session) | u8 length, key or session ID in hex
+//   7 change    revision | sub-index u32 | kind u8 (0 put, 1 delete, 2 expire, 3 current) | key
+//               | for a put: create revision | expiry | content type | value
+//               ("current" is the put that wrote the key's record, whose value is not repeated)
+//   8 end       one f64 count for each item type from 2 up that the feature level has
+//   result:     fingerprint 16 | index | command result (`entries/result_codec.ts`)
+//
+// Level `Leases` appends the sum of the clock steps in ms and the last entry's term to the header,
+// and adds:
+//
+//   9 lease            ID | TTL, ms | expiry in steady time | key
+//   10 leased key      lease | revision of its record | key
+//   11 range deletion  ID | next key | end | deleted count | retained until, ms (0: unfinished)
+//
+// Level `Transactions` adds:
+//
+//   12 prepared      feature level u8 | u32 length, log entry
+//                    | veto (`spread/veto.ts`), if the entry has level `BindingVotes` or above
+//   13 committed     attempt | participants (`spread/transactions_codec.ts`) | time, ms
+//   14 abort marker  attempt
+//
+// Level `LongValues` adds:
+//
+//   15 collection items  key | u32 length, an edit that appends to one list (`long/edits.ts`)
+//
+// At level `Owners` and above, items 3 to 6 and 9 have an owner (`owners.ts`) after their type.
 
 import { assert } from "../base/assert.ts";
 import { bytesFromHex, hexFromBytes, NO_BYTES } from "../base/bytes.ts";
@@ -52,9 +58,9 @@ import { ATTEMPT, PARTICIPANTS } from "./spread/transactions_codec.ts";
 import { readVeto, writeVeto } from "./spread/veto.ts";
 import { encodedLengthAt, hashedLengthAt } from "./value.ts";
 
-/** Chunks end after the item that reaches this size. */
+/** Size at which a chunk ends, after the item that reaches it. */
 const CHUNK_BYTES = 128 * 1024;
-/** A chunk's room to begin with: most states that are hashed often are small. */
+/** Initial size of the chunk buffer. Most states that are hashed frequently are small. */
 const FIRST_BYTES = 4 * 1024;
 const SESSION_ID_SIZE_BYTES = 16;
 
@@ -76,12 +82,16 @@ const enum Item {
   Items = 15,
 }
 
-/** Items stand in the order of their numbers; the end, which is older than some, comes last. */
+/**
+ * Returns the sort rank of an item type. `End` is last, although newer types have higher numbers.
+ */
 function rankOf(item: number): number {
   return item === Item.End ? Infinity : item;
 }
 
-/** Whether images of a level have an item more than once, and its end counts it. */
+/**
+ * Returns whether snapshots of `level` have this item type as a repeated item that `End` counts.
+ */
 function isCounted(item: Item, level: number): boolean {
   if (item <= Item.Header || item === Item.End || item > Item.Items) return false;
   if (item < Item.End) return true;
@@ -93,21 +103,21 @@ function isCounted(item: Item, level: number): boolean {
   return level >= needed;
 }
 
-/** Those that the end counts. */
+/** Returns the item types that `End` counts at `level`. */
 function countedItems(level: number): Item[] {
   return Array.from({ length: Item.Items }, (_, i) => i + 1).filter((item) =>
     isCounted(item, level)
   );
 }
 
-/** Of a record without key, content type and value, and without the byte that begins it. */
+/** Size of a record item with an empty key, content type and value, excluding its type byte. */
 const RECORD_SIZE_BYTES_MIN = 27;
 const CHANGE_KINDS = ["put", "delete", "expire", "current"] as const;
 const PURGE_KINDS: readonly Purge["kind"][] = ["key", "session"];
 
 /**
- * The state's chunks. `state` must not change meanwhile (see {@linkcode Store.freeze}). Those to be
- * `hashed` hold less of compressed values, and are no image that can be loaded.
+ * Yields the snapshot chunks of `state`, which must be frozen (see {@linkcode Store.freeze}).
+ * Chunks for "hashed" use omit the zstd frames of compressed values and cannot be loaded.
  */
 export function* imageChunks(
   state: StoreState,
@@ -126,7 +136,7 @@ export function* imageChunks(
   yield writer.take();
 }
 
-/** Writes item after item, stopping after each. */
+/** Writes all items between the header and the end, and yields after each item. */
 function* writeItems(
   writer: BytesWriter,
   state: StoreState,
@@ -139,7 +149,7 @@ function* writeItems(
     counts[item]++;
     writer.u8(item);
   };
-  /** Begins an item that has an owner. Returns the key or session id in `name`. */
+  /** Starts an item that has an owner. Returns the key or session ID part of `name`. */
   const beginOwned = (item: Item, name: string) => {
     const [id, owner] = splitOwnedName(name);
     begin(item);
@@ -199,7 +209,7 @@ function* writeItems(
     }
     yield;
   }
-  // Below their levels there are none of these.
+  // The remaining tables are empty below the feature levels that introduced them.
   for (const { id, key, ttlMs, endMs, owner = ANONYMOUS } of state.leases.leases()) {
     begin(Item.Lease);
     if (state.level >= Level.Owners) writeOwner(writer, owner);
@@ -264,7 +274,7 @@ const NO_PUT: EncodedPut = {
   expiresAtMs: undefined,
 };
 
-/** Rebuilds a state from its chunks, in order. */
+/** Streaming snapshot decoder, which rebuilds a state from its chunks in order. */
 export class ImageLoader {
   readonly #target: Store;
   readonly #records = new Records();
@@ -277,21 +287,26 @@ export class ImageLoader {
   #level: number = Level.First;
   #timeMs = 0;
   #steps: TimeSteps = { sumMs: 0, term: 0 };
-  /** Position of the last change, the history's floor before the first; no revision is 0. */
+  /** Position of the last change loaded, initially the history's floor. */
   #lastChange: WatchPosition = { revision: 0, subIndex: 0 };
   #lastItem = 0;
-  /** On the chunk at hand. */
+  /** View of the current chunk. */
   #view: DataView = new DataView(new ArrayBuffer(0));
-  /** What the image takes, until the first chunk has told how many records that may be. */
+  /**
+   * Size hint for the snapshot. It is used once, with the first chunk, to presize the hash index.
+   */
   #sizeBytes: number;
 
-  /** The state goes into `target` at `finish()`. It loads faster if it is known about how large the image is. */
+  /** `finish()` installs the state in `target`. An approximate `sizeBytes` speeds up loading. */
   constructor(target: Store, sizeBytes = 0) {
     this.#target = target;
     this.#sizeBytes = sizeBytes;
   }
 
-  /** Throws CodecError on bytes that {@linkcode imageChunks} did not make. */
+  /**
+   * Loads the next chunk. Throws `CodecError` on bytes that {@linkcode imageChunks} did not
+   * produce.
+   */
   push(chunk: Uint8Array): void {
     this.#view = new DataView(chunk.buffer, chunk.byteOffset, chunk.length);
     const reader = new BytesReader(chunk);
@@ -302,7 +317,7 @@ export class ImageLoader {
     this.#sizeBytes = 0;
   }
 
-  /** Throws CodecError, leaving the target as it is, if the image is not whole. */
+  /** Installs the state. Throws `CodecError`, leaving the target unchanged, if it is incomplete. */
   finish(): void {
     if (this.#lastItem !== Item.End) {
       throw new CodecError("Cannot load state: it ends too early");
@@ -401,7 +416,7 @@ export class ImageLoader {
       }
       case Item.Prepared: {
         const level = reader.u8();
-        // Copied: a chunk is the caller's again afterwards.
+        // The entry is copied because the caller may reuse the chunk.
         const prepared = readPrepared(reader.raw(reader.u32()).slice(), level);
         const veto = isBinding(prepared.entry) ? readVeto(reader) : undefined;
         if (this.#transactions.prepare({ ...prepared, veto })) return;
@@ -444,8 +459,8 @@ export class ImageLoader {
   }
 
   /**
-   * A record and those that follow it. There are so many of them that they are decoded in place, into one object:
-   * through the reader, a start would take a tenth longer.
+   * Loads a run of consecutive records. They are decoded in place into one reused object, because
+   * going through `BytesReader` would make startup 10% slower.
    */
   #recordRun(reader: BytesReader, chunk: Uint8Array): void {
     const view = this.#view;
@@ -469,7 +484,10 @@ export class ImageLoader {
     reader.skip(at - reader.offset);
   }
 
-  /** Finds what follows in a put: numbers, type, value. Nothing is decoded. Returns where it ends. */
+  /**
+   * Reads a put's create revision and expiry, and locates its type and value. Returns its end
+   * offset.
+   */
   #rest(put: Mutable<EncodedPut>, at: number): number {
     const { bytes } = put;
     put.typeAt = at + 17;

@@ -1,5 +1,7 @@
-// One page of several partitions of a node, in key order over all of them: a bounded, synchronous piece of work, like a
-// page of one (page.ts). So a scan asks each node once, and no node sends more records than the scan looks at.
+// Multi-partition scan page: a k-way merge over the partitions of one node, in key order.
+//
+// Like a single-partition page (`page.ts`), it is bounded and synchronous. A scan therefore needs
+// one request per node, and no node sends more records than the scan can use.
 
 import { Heap } from "../base/heap.ts";
 import { READ_DOCUMENTS_WORK_BYTES_MAX, SCAN_EXAMINED_MAX } from "../base/limits.ts";
@@ -8,38 +10,40 @@ import { recordSizeBytes, type StoredRecord } from "./records/record_page.ts";
 import type { Store } from "./store.ts";
 import type { Key, RecordView } from "./types.ts";
 
-/** What is left of a range in some of the stores. */
+/** Unread remainder of the range in a set of stores. */
 export interface RangeLeft {
   readonly stores: readonly number[];
-  /** The last key looked at; absent: nothing was. */
+  /** Last key examined. Absent if these stores were not read at all. */
   readonly after?: Key;
 }
 
 export interface MergedPage {
   readonly records: readonly RecordView[];
-  /** For each record the place of its store. */
+  /** Index of each record's store. */
   readonly places: readonly number[];
-  /** Live records met; for `count` the only result. */
+  /** Number of live records found. It is the only result of a `count` query. */
   readonly count: number;
   readonly left: readonly RangeLeft[];
 }
 
-/** A key that is locked for reading stands before all others. */
+/** Result if the page would start at a key that is locked for reading. */
 export interface LockedAt {
   readonly locked: Key;
   readonly store: number;
 }
 
-/** The next record of one store. */
+/** Merge cursor of one store. */
 interface Head {
   readonly place: number;
-  /** What comes after it. */
+  /** Iterator over the records after `record`. */
   readonly following: Iterator<StoredRecord>;
   record: StoredRecord;
   key: Key;
 }
 
-/** Reads a page of `stores`, none of which changes meanwhile. */
+/**
+ * Reads one page from `stores`. With "stop", the page ends before a key that is locked for reading.
+ */
 export function readJointPage(
   stores: readonly Store[],
   query: PageQuery,
@@ -50,7 +54,7 @@ export function readJointPage(
     : merged(stores, query, atLocks);
 }
 
-/** Numbers need no order: one store after another is counted. */
+/** Counts the stores one at a time, because a count needs no merging. */
 function countEach(
   stores: readonly Store[],
   query: PageQuery,

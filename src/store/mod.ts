@@ -1,4 +1,4 @@
-// The state machine of a data partition.
+// Public interface of the store, the replicated state machine of a data partition.
 
 export * from "./types.ts";
 export {

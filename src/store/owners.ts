@@ -1,6 +1,8 @@
-// Owners: the principals under which a partition keeps idempotency keys, sessions and leases, and
-// the rule by which they divide its bounded tables. Entries name owners from feature level `Owners`
-// on. Everything else (older entries, nodes without tokens, a node's own sessions) is anonymous.
+// Owners and their fair-share quotas. An owner is the principal to which a partition attributes
+// idempotency keys, sessions and leases.
+//
+// Entries name owners at feature level `Owners` and above. Older entries, writes on nodes without
+// tokens, and a node's internal sessions are anonymous.
 
 import { type BytesReader, type BytesWriter, CodecError } from "../base/codec.ts";
 import type { Owner } from "./types.ts";
@@ -9,11 +11,11 @@ export const ANONYMOUS: Owner = "";
 export const OWNER_SIZE_BYTES = 8;
 
 /**
- * Reports whether an owner that holds `own` of the `total` in a table must be refused more.
+ * Returns whether an owner that holds `own` of a table's `total` items has reached its quota.
  *
- * This is a dynamic threshold: the table has room for twice the `limit`, and an owner may grow only
- * while it holds less than is free. An owner that is alone gets exactly the limit, and each further
- * owner can still take half of what the others have left.
+ * The quota is a dynamic threshold: the table's capacity is twice the `limit`, and an owner may
+ * grow only while it holds less than the free capacity. A sole owner gets exactly the limit, and
+ * each further owner can still take half of what the others have left.
  */
 export function exceedsShare(own: number, total: number, limit: number): boolean {
   return own >= 2 * limit - total;
@@ -24,7 +26,7 @@ export function writeOwner(writer: BytesWriter, owner: Owner): void {
   writer.u8(checked(owner).length).latin1(owner);
 }
 
-/** Inverse of {@linkcode writeOwner}. Throws CodecError. */
+/** Inverts {@linkcode writeOwner}. Throws `CodecError` on an invalid length. */
 export function readOwner(reader: BytesReader): Owner {
   return checked(reader.latin1(reader.u8()));
 }

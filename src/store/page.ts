@@ -1,27 +1,29 @@
-// One page of a scan over a partition's records: a bounded, synchronous piece of work. It needs no copy of
-// the map, because nothing is applied while it runs; the next page begins at a key, not at a position.
+// Reads one page of a range scan over a partition's records.
+//
+// A page is bounded and synchronous, so no entry is applied during the read and the records need no
+// clone. The next page resumes at a key, which stays valid across writes.
 
 import { SCAN_EXAMINED_MAX } from "../base/limits.ts";
 import type { Records, StoredRecord } from "./records/records.ts";
 import type { Key, PartitionTimeMs, RecordView } from "./types.ts";
 
-/** What one page is to hold: live records of [start, end), in byte order or its reverse. */
+/** Query for the live records of [start, end), in ascending or descending byte order. */
 export interface PageQuery {
   readonly start: Key;
-  /** Exclusive; undefined: no bound. */
+  /** Exclusive end of the range, or undefined for no bound. */
   readonly end: Key | undefined;
   readonly reverse: boolean;
-  /** `count`: no records at all; `keys`: records with an empty value. */
+  /** Data to return: full records, records with empty values (`keys`), or only their `count`. */
   readonly want: "records" | "keys" | "count";
-  /** Live records at most; 0 reads nothing but the place in the log. */
+  /** Maximum number of live records. A limit of 0 reads only the applied index. */
   readonly limit: number;
-  /** The page ends with the record whose key and value reach this size. */
+  /** Size of keys and values at which the page ends, after the record that reaches it. */
   readonly sizeBytesMax: number;
-  /** Names a moment that the partition's leader keeps; absent: now. */
+  /** Name of a pinned view on the partition's leader. If absent, the current state is read. */
   readonly moment?: string;
 }
 
-/** Reads no records, only the index that a linearizable read is served at. */
+/** Query that reads no records, and only obtains the applied index of a linearizable read. */
 export const LOOK: PageQuery = {
   start: "",
   end: undefined,
@@ -33,16 +35,19 @@ export const LOOK: PageQuery = {
 
 export interface Page {
   readonly records: readonly RecordView[];
-  /** Live records met; for `count` the only result. */
+  /** Number of live records found. It is the only result of a `count` query. */
   readonly count: number;
-  /** The last key looked at, if the page ended before the range did: go on after it. */
+  /**
+   * Last key examined, if the page ended before the end of the range. The scan resumes after it.
+   */
   readonly resume: Key | undefined;
-  /** Set if it ended before it began, at this key: read again when that is free. */
+  /** Locked key at which the page would have started. The caller retries once it is unlocked. */
   readonly locked?: Key;
 }
 
 /**
- * Reads a page; `timeMs` decides what is live. Looks at SCAN_EXAMINED_MAX records at most, and at none from `locked` on.
+ * Reads a page of the records that are live at `timeMs`. It examines at most `SCAN_EXAMINED_MAX`
+ * records, and stops before the key `locked`.
  */
 export function readPage(
   records: Records,
@@ -78,8 +83,8 @@ export function readPage(
   return { records: found, count, resume: last?.key, ...(last === undefined ? { locked } : {}) };
 }
 
-/** The query for what follows `resume`. */
+/** Returns the query for the page that follows the key `resume`. */
 export function pageAfter(query: PageQuery, resume: Key): PageQuery {
-  // No key lies between a key and itself with a zero byte after it.
+  // Appending a zero byte gives the immediate successor of a key.
   return query.reverse ? { ...query, end: resume } : { ...query, start: resume + "\0" };
 }

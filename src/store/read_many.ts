@@ -1,5 +1,5 @@
-// Keys and ranges read in one step of the event loop, so that all are of one moment. Needs no clone of the
-// table: what is read is copied, or read in place and kept from being overwritten.
+// Multi-get: reads keys and ranges synchronously, and thus at one applied index. Small results are
+// copied. Large results may be read in place, with their pages pinned until they are released.
 
 import { READ_SIZE_BYTES_MAX } from "../base/limits.ts";
 import { isLiveAt } from "./comparisons.ts";
@@ -7,18 +7,18 @@ import type { Records, StoredRecord } from "./records/records.ts";
 import type { ManyReadQuery, PartitionTimeMs, RecordView } from "./types.ts";
 
 export interface ManyRead {
-  /** Of the query's keys, in its order. */
+  /** Record of each key, in query order. */
   readonly records: readonly (RecordView | undefined)[];
-  /** Of the query's ranges, in its order. */
+  /** Records of each range, in query order. */
   readonly ranges: readonly (readonly RecordView[])[];
-  /** Of a read in place: the records are not looked at any more. */
+  /** Unpins the pages of an in-place read, after which its records are invalid. */
   readonly release?: () => void;
 }
 
-/** What is read in place: less is copied, which costs no more than holding the pages. */
+/** Minimum size of an in-place read. Copying a smaller result costs no more than pinning pages. */
 const IN_PLACE_SIZE_BYTES_MIN = 256 * 1024;
 
-/** Reads all of it; undefined if keys and values have too many bytes. `timeMs` decides what is live. */
+/** Reads the records that are live at `timeMs`. Returns undefined if they exceed the size limit. */
 export function readMany(
   table: Records,
   timeMs: PartitionTimeMs,

@@ -1,14 +1,16 @@
-// The state hash: what replicas compare at equal applied index. Computed on demand over the image, so
-// it costs nothing while entries are applied. Not for secrets.
-// Mixing steps: MurmurHash3's 32-bit finalizer (Appleby); the other lane is CRC-32.
+// State hash, which replicas compare at the same applied index to detect divergence.
+//
+// It is computed on demand over the snapshot encoding, so it adds no cost to applying entries. It
+// concatenates a CRC-32 and a 32-bit hash built from the mixing steps of MurmurHash3 (Appleby), and
+// is not cryptographic.
 
 import { crc32 } from "node:zlib";
 import { imageChunks } from "./image.ts";
 import type { StoreState } from "./store.ts";
 
 /**
- * Sixteen hex digits over everything replicated: equal states have equal hashes, different ones
- * different hashes but for a chance of 2^-64. About 1 s for a million keys.
+ * Returns 16 hex digits that cover all replicated state. Equal states have equal hashes, and
+ * different states collide with a probability of about 2^-64. A million keys take about 1 s.
  */
 export function stateHash(state: StoreState): string {
   const steps = stateHashSteps(state);
@@ -18,7 +20,7 @@ export function stateHash(state: StoreState): string {
   }
 }
 
-/** The same in steps of about a tenth of a ms, for callers that have other work meanwhile. */
+/** Computes `stateHash` incrementally, and yields about every 0.1 ms. */
 export function* stateHashSteps(state: StoreState): Generator<void, string> {
   let checksum = 0;
   let mixed = 0x9747b28c;
@@ -30,9 +32,9 @@ export function* stateHashSteps(state: StoreState): Generator<void, string> {
   return hex(checksum) + hex(finish(mixed));
 }
 
-/** Folds `chunk`, a whole number of words and up to three bytes, into `h`. */
+/** Mixes `chunk` into `h`, as 32-bit words followed by up to three bytes. */
 function mix(h: number, chunk: Uint8Array<ArrayBuffer>): number {
-  // Little-endian whatever the machine: replicas of a partition may differ in theirs.
+  // The byte order is fixed, because replicas may run on different architectures.
   const view = new DataView(chunk.buffer, chunk.byteOffset, chunk.byteLength);
   const end = chunk.length & ~3;
   for (let i = 0; i < end; i += 4) {

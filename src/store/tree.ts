@@ -1,28 +1,30 @@
-// The copy-on-write B+ trees of the table of outcomes: maps with keys in byte order,
-// and sets of objects in an order of their own. Owns the library's settings; knows no content.
+// Constructors for the copy-on-write B+ trees (`sorted-btree`) that hold the store's auxiliary
+// tables: maps with keys in byte order, and sets with a custom order.
 
 import treeModule from "sorted-btree";
 
-/** Entries in a tree node; 64 was fastest at a million random keys without costing memory. */
+/**
+ * Maximum entries per node. With a million random keys, 64 was fastest and used no extra memory.
+ */
 const NODE_SIZE = 64;
 
-/** An ordered map whose `clone()` costs microseconds. */
+/** Ordered map whose `clone()` takes microseconds. */
 export type Tree<V> = InstanceType<typeof treeModule.default<string, V>>;
 
-/** An ordered set whose `clone()` costs microseconds; its nodes hold no values. */
+/** Ordered set whose `clone()` takes microseconds. Its nodes store no values. */
 export type TreeSet<T> = InstanceType<typeof treeModule.default<T, undefined>>;
 
-/** Byte order of one-byte strings. */
+/** Compares two latin1 strings in byte order. */
 export function compareKeys(a: string, b: string): number {
   return a < b ? -1 : a === b ? 0 : 1;
 }
 
-/** An empty map. */
+/** Creates an empty map. */
 export function newTree<V>(): Tree<V> {
   return new treeModule.default<string, V>(undefined, compareKeys, NODE_SIZE);
 }
 
-/** An empty set in the order of `compare`. */
+/** Creates an empty set that is ordered by `compare`. */
 export function newTreeSet<T>(compare: (a: T, b: T) => number): TreeSet<T> {
   return new treeModule.default<T, undefined>(undefined, compare, NODE_SIZE);
 }

@@ -1,8 +1,12 @@
-// Values as they are kept: plain, or as one zstd frame that the node which proposed them made (RULES 24).
-// Owns both forms and their layout. A replica never compresses: equal logs keep equal bytes.
+// Representations and binary layout of stored values: plain bytes, a zstd frame, or the marker of a
+// large collection.
 //
-//   layout: codec u8: 0 plain | 1 zstd | plain length u32 | plain CRC-32 u32 | 2 the mark of a long value; then for all
-//           length u32 | bytes
+// Only the node that proposes a write compresses it. Replicas never recompress, so equal logs
+// produce equal bytes (invariant: compression-is-transparent).
+//
+//   plain   u8 0 | length u32 | bytes
+//   zstd    u8 1 | plain length u32 | plain CRC-32 u32 | length u32 | frame
+//   marker  u8 2 | length u32 | bytes
 
 import { crc32, zstdDecompressSync } from "node:zlib";
 import { assert } from "../base/assert.ts";
@@ -14,55 +18,57 @@ const PLAIN = 0;
 export const ZSTD = 1;
 const LONG = 2;
 
-/** What stands beside compressed bytes. */
+/** Metadata that is stored with a compressed value. */
 interface PlainFacts {
   readonly plainLength: number;
-  /** CRC-32 of the plain bytes. */
+  /** CRC-32 of the uncompressed bytes. */
   readonly plainChecksum: number;
 }
 
-/** A compressed value in the state. */
+/** Compressed value as the state returns it. */
 export interface CompressedValue extends PlainFacts {
-  /** One zstd frame, one character per byte. */
+  /** One zstd frame, as a latin1 string. */
   readonly zstd: string;
 }
 
-/** A value that is one piece: plain bytes as latin1 (one character per byte), or compressed. */
+/** Inline value: plain bytes as a latin1 string, or a compressed value. */
 export type WholeValue = string | CompressedValue;
 
-/** Stands for a value whose items are in lists beside the record (long/). */
+/** Marker for a large collection, whose items are stored outside the record (`long/`). */
 export interface LongMark {
-  /** Empty in the state. In the history it says what became of the items (long/change.ts), one character per byte. */
+  /**
+   * Description of the change in a watch event (`long/change.ts`). It is empty in a live record.
+   */
   readonly long: string;
 }
 
-/** A value in the state. */
+/** Value of a record. */
 export type StoredValue = WholeValue | LongMark;
 
-/** The mark in the state. */
+/** Marker in the live record of a large collection. */
 export const LONG_MARK: LongMark = { long: "" };
 
-/** The value, for callers that meet no long one. */
+/** Returns `value`, and asserts that it is not a collection marker. */
 export function wholeValue(value: StoredValue): WholeValue {
   assert(!isLong(value), "a long value is read by its items");
   return value;
 }
 
-/** Whether the value's bytes are not here. */
+/** Returns whether `value` is the marker of a large collection. */
 export function isLong(value: unknown): value is LongMark {
   return typeof value === "object" && value !== null && "long" in value;
 }
 
-/** A compressed value in a command. */
+/** Compressed value in a command. */
 export interface CompressedBytes extends PlainFacts {
   /** One zstd frame. */
   readonly zstd: Uint8Array;
 }
 
-/** A value in a command. */
+/** Value in a command. */
 export type CommandValue = Uint8Array | CompressedBytes;
 
-/** Bytes that the value takes where it is kept. */
+/** Returns the size of the value's stored payload, which may be compressed. */
 export function storedLength(value: StoredValue | CommandValue): number {
   if (typeof value === "string" || value instanceof Uint8Array) return value.length;
   return isLong(value) ? value.long.length : value.zstd.length;
@@ -72,12 +78,14 @@ function bytesOf(value: StoredValue): string {
   return typeof value === "string" ? value : isLong(value) ? value.long : value.zstd;
 }
 
-/** Bytes of the value as its writer knows it; of a long one those of its mark. */
+/**
+ * Returns the uncompressed size of a value. For a large collection it is the size of the marker.
+ */
 export function plainLength(value: StoredValue): number {
   return typeof value === "string" || isLong(value) ? bytesOf(value).length : value.plainLength;
 }
 
-/** Plain bytes of a command's value, however it is given. */
+/** Returns the uncompressed size of a command's value. */
 export function commandValueLength(value: CommandValue): number {
   return value instanceof Uint8Array ? value.length : value.plainLength;
 }
@@ -88,14 +96,14 @@ export function storedValueOf(value: CommandValue): WholeValue {
   return { zstd: latin1FromBytes(zstd), plainLength, plainChecksum };
 }
 
-/** The frame's bytes. */
+/** Returns the zstd frame as bytes. */
 export function compressedBytes({ zstd }: CompressedValue): Uint8Array<ArrayBuffer> {
   return bytesFromLatin1(zstd);
 }
 
-/** The plain bytes. A frame that does not hold what it should is a broken invariant. */
+/** Decompresses a value, and asserts that its length and checksum match. */
 export function plainBytes({ zstd, plainLength, plainChecksum }: CompressedBytes): Uint8Array {
-  // The option must be positive; an empty value is never compressed.
+  // `maxOutputLength` must be positive, which holds because an empty value is never compressed.
   const plain = zstdDecompressSync(zstd, { maxOutputLength: plainLength });
   assert(
     plain.length === plainLength && crc32(plain) === plainChecksum,
@@ -104,7 +112,7 @@ export function plainBytes({ zstd, plainLength, plainChecksum }: CompressedBytes
   return plain;
 }
 
-/** The same, one character each. */
+/** Returns the uncompressed value as a latin1 string. */
 export function plainValue(value: WholeValue): string {
   if (typeof value === "string") return value;
   return latin1FromBytes(plainBytes({ ...value, zstd: bytesFromLatin1(value.zstd) }));
@@ -138,7 +146,7 @@ function checkPlainLength(plainLength: number): void {
   }
 }
 
-/** What stands before compressed bytes; undefined if they are plain. Throws CodecError. */
+/** Reads a compressed value's metadata. Returns undefined for the plain codec. */
 function readFacts(reader: BytesReader, codec: number): PlainFacts | undefined {
   if (codec === PLAIN) return undefined;
   checkCodec(codec);
@@ -147,7 +155,7 @@ function readFacts(reader: BytesReader, codec: number): PlainFacts | undefined {
   return facts;
 }
 
-/** Throws CodecError. */
+/** Decodes a value of any codec into strings. Throws `CodecError` on malformed input. */
 export function readStoredValue(reader: BytesReader): StoredValue {
   const codec = reader.u8();
   if (codec === LONG) return { long: reader.latin1(reader.u32()) };
@@ -156,7 +164,7 @@ export function readStoredValue(reader: BytesReader): StoredValue {
   return facts === undefined ? bytes : { zstd: bytes, ...facts };
 }
 
-/** The bytes are a view on what is read; `slice` them to keep them. Throws CodecError. */
+/** Decodes a command's value as a view of the input. Throws `CodecError` on malformed input. */
 export function readCommandValue(reader: BytesReader): CommandValue {
   return valueBytes(reader, reader.u8());
 }
@@ -167,19 +175,19 @@ function valueBytes(reader: BytesReader, codec: number): CommandValue {
   return facts === undefined ? bytes : { zstd: bytes, ...facts };
 }
 
-/** The same of a value in the state. */
+/** Works like {@linkcode readCommandValue}, but also accepts a collection marker. */
 export function readStoredBytes(reader: BytesReader): CommandValue | LongMark {
   const codec = reader.u8();
   return codec === LONG ? { long: reader.latin1(reader.u32()) } : valueBytes(reader, codec);
 }
 
-/** With bytes of its own: those that it came in may be used again. */
+/** Returns a deep copy of the value, so that the caller may reuse its buffer. */
 export function copiedValue(value: CommandValue | LongMark): CommandValue | LongMark {
   if (isLong(value)) return value;
   return value instanceof Uint8Array ? value.slice() : { ...value, zstd: value.zstd.slice() };
 }
 
-// ------------------------------------------------------------------------- the layout in a given place
+// -------------------------------------------------------------------------------- in-place access
 
 function setU32(into: Uint8Array, at: number, value: number): void {
   into[at] = value >>> 24;
@@ -188,13 +196,13 @@ function setU32(into: Uint8Array, at: number, value: number): void {
   into[at + 3] = value;
 }
 
-/** Bytes that a value takes in its layout. */
+/** Returns the encoded size of a value, including its codec byte and lengths. */
 export function encodedValueLength(value: CommandValue | StoredValue): number {
   if (typeof value === "string" || value instanceof Uint8Array) return 5 + value.length;
   return isLong(value) ? 5 + value.long.length : 13 + value.zstd.length;
 }
 
-/** Writes a value in its layout at `at`, where there must be room. */
+/** Encodes a value at offset `at`. The caller must ensure that it fits. */
 export function writeEncodedValue(
   into: Uint8Array,
   at: number,
@@ -225,7 +233,9 @@ function u32At(bytes: Uint8Array, at: number): number {
   return (bytes[at] << 24 | bytes[at + 1] << 16 | bytes[at + 2] << 8 | bytes[at + 3]) >>> 0;
 }
 
-/** Bytes that the value at `at` takes in its layout. Throws CodecError if none stands there whole. */
+/**
+ * Returns the encoded size of the value at `at`. Throws `CodecError` if it is malformed or cut off.
+ */
 export function encodedLengthAt(bytes: Uint8Array, at: number): number {
   const isPlain = bytes[at] === PLAIN || bytes[at] === LONG;
   if (!isPlain && at < bytes.length) checkCodec(bytes[at]);
@@ -238,12 +248,12 @@ export function encodedLengthAt(bytes: Uint8Array, at: number): number {
   throw new CodecError(`Cannot read the value at ${at}: only ${bytes.length - at} bytes are left`);
 }
 
-/** How many of them a state hash covers: of a compressed value the plain facts, whatever its frame is. */
+/** Returns how many bytes of the value at `at` the state hash covers. It omits a zstd frame. */
 export function hashedLengthAt(bytes: Uint8Array, at: number): number {
   return bytes[at] === ZSTD ? 9 : encodedLengthAt(bytes, at);
 }
 
-/** Whether the value at `at` is the mark of a long one. */
+/** Returns whether the value at `at` is a collection marker. */
 export function isLongAt(bytes: Uint8Array, at: number): boolean {
   return bytes[at] === LONG;
 }

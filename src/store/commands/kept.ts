@@ -1,12 +1,13 @@
-// Trims a write's result for the idempotency table. Computed results are kept whole. Records that
-// were read or replaced are kept up to the entry's limit, and the rest are marked as omitted.
+// Trims a write's result for the idempotency table. Computed results are cached in full. Records
+// that were read or replaced are cached up to the entry's limit, and the rest are marked as
+// omitted.
 
 import { assert } from "../../base/assert.ts";
 import type { Revision } from "../../base/ids.ts";
 import type { Command, CommandResult, Held, RecordView, TxnOperationResult } from "../types.ts";
 import { storedLength } from "../value.ts";
 
-/** What a remembered record counts beside its names and value. */
+/** Fixed cost of a cached record, in addition to its key, content type and value. */
 const RECORD_OVERHEAD_BYTES = 64;
 
 function sizeOf({ key, contentType, value }: RecordView): number {
@@ -33,7 +34,7 @@ export function recordRead(result: TxnOperationResult): RecordView | undefined {
   return result.record;
 }
 
-/** Bytes of keys and records that the results hold. */
+/** Returns the size of the keys and records in `results`. */
 export function keptSizeBytes(results: readonly TxnOperationResult[]): number {
   let sizeBytes = 0;
   for (const result of results) {
@@ -44,7 +45,7 @@ export function keptSizeBytes(results: readonly TxnOperationResult[]): number {
   return sizeBytes;
 }
 
-/** The result as a replay answers it: of a transaction of format 1 without any record (RULES 17). */
+/** Returns the result that a replay will return. A format-1 transaction caches no records. */
 export function keptResult(command: Command, result: CommandResult): CommandResult {
   if (result.kind !== "txn" || command.kind !== "txn") return result;
   let leftBytes = command.limits?.keptSizeBytesMax ?? 0;

@@ -1,4 +1,5 @@
-// What one extended transaction may do, as the node that takes it writes into its entry.
+// Builds the limits that a node writes into the log entry of an extended transaction. They travel
+// in the entry so that all replicas enforce the same values (invariant: deterministic-apply).
 
 import {
   TXN_ANSWER_SIZE_BYTES_MAX,
@@ -9,7 +10,7 @@ import {
 } from "../../base/limits.ts";
 import type { TxnLimits } from "../types.ts";
 
-/** The limits of a node whose values may have `valueSizeBytesMax` bytes. */
+/** Returns the limits for a node whose maximum value size is `valueSizeBytesMax`. */
 export function txnLimits(valueSizeBytesMax: number = VALUE_SIZE_BYTES_MAX_DEFAULT): TxnLimits {
   return {
     valueSizeBytesMax,

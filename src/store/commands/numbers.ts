@@ -1,30 +1,30 @@
-// The 64-bit numbers that operations compute, and the two forms in which values hold them: decimal text, and
-// 8 bytes, little-endian. Pure, exact.
+// Exact 64-bit integer helpers for the arithmetic operations. Signed values are stored as decimal
+// strings, and unsigned values as 8 little-endian bytes.
 
 export const INT64_MIN = -(2n ** 63n);
 export const INT64_MAX = 2n ** 63n - 1n;
 export const UINT64_MAX = 2n ** 64n - 1n;
-/** What marks values that are unsigned numbers, for programs that use Deno KV and for others. */
+/** Content type of unsigned 64-bit values, shared by Deno KV and the other frontends. */
 export const UNSIGNED_64_TYPE = "application/vnd.deno.kv.u64";
 
-/** No leading zeros, no plus, no blanks: each number has one form, as Redis has it. */
+/** Canonical decimal form, as in Redis: no leading zeros, plus sign or whitespace. */
 const DECIMAL = /^(?:0|-?[1-9][0-9]{0,18})$/;
 
-/** The signed 64-bit number that `text` is the decimal form of; undefined if it is none. */
+/** Parses a canonical decimal signed 64-bit integer. Returns undefined for any other string. */
 export function int64OfDecimal(text: string): bigint | undefined {
   if (!DECIMAL.test(text)) return undefined;
   const number = BigInt(text);
   return number < INT64_MIN || number > INT64_MAX ? undefined : number;
 }
 
-/** The number that 8 bytes, one a character, are; `bytes` has that length. */
+/** Decodes a latin1 string of exactly 8 little-endian bytes. */
 export function uint64OfBytes(bytes: string): bigint {
   let number = 0n;
   for (let i = 7; i >= 0; i--) number = number << 8n | BigInt(bytes.charCodeAt(i));
   return number;
 }
 
-/** Inverse of {@linkcode uint64OfBytes}. */
+/** Inverts {@linkcode uint64OfBytes}. */
 export function bytesOfUint64(number: bigint): string {
   let bytes = "";
   for (let i = 0; i < 8; i++) {
@@ -34,7 +34,7 @@ export function bytesOfUint64(number: bigint): string {
   return bytes;
 }
 
-/** What `number` becomes in [min, max] when it goes on from the other bound. */
+/** Wraps `number` around into the inclusive range [min, max]. */
 export function wrapped(number: bigint, min: bigint, max: bigint): bigint {
   const span = max - min + 1n;
   const rest = (number - min) % span;

@@ -1,41 +1,47 @@
-// What the table of operations says of each, and the forms that their members share in entries.
+// The interface that each transaction operation implements, and codecs for their shared fields.
 
 import { type BytesReader, type BytesWriter, CodecError } from "../../base/codec.ts";
 import type { Expiry, Key, TxnOperation } from "../types.ts";
 import { INT64_MAX, INT64_MIN } from "./numbers.ts";
 import type { Answer, Work } from "./work.ts";
 
-/** A key, or with `end` all keys of [start, end). */
+/** A key, or the range [start, end), that a transaction accesses. */
 export interface Touched {
   readonly start: Key;
   readonly end?: Key | undefined;
   readonly isRange: boolean;
-  /** Whether it may be changed. */
+  /** Whether the access may write. */
   readonly writes: boolean;
 }
 
 type Of<Operation, Value> = Value | ((operation: Operation) => Value);
 
 export interface OperationRow<Operation extends TxnOperation> {
-  /** The feature level whose programs know it, its expiry aside; absent: Commands. */
+  /** Feature level that the operation requires, ignoring its expiry. Defaults to `Commands`. */
   readonly level?: Of<Operation, number>;
-  /** It may store a value: it is refused while memory is full. */
+  /** Whether the operation may store a value, in which case it is rejected while memory is full. */
   readonly stores: Of<Operation, boolean>;
-  /** Keys that it names, bounds of ranges included; absent: its `key`. */
+  /** Returns the keys that the operation names, including range bounds. Defaults to its `key`. */
   readonly keys?: (operation: Operation) => readonly Key[];
-  /** What it looks at or may change; absent: its keys, which it may change. */
+  /** Returns the keys and ranges that the operation accesses. Defaults to writing its `keys`. */
   readonly touches?: (operation: Operation) => readonly Touched[];
-  /** It has no place in a transaction over several partitions: it names no key, several, or a lease. */
+  /**
+   * Set if the operation is not allowed in a cross-partition transaction, because it uses a range,
+   * a generated key, several keys or a lease.
+   */
   readonly isLocal?: true;
-  /** Its members, after its code. Throws CodecError on what admission should have refused. */
+  /** Encodes the fields after the operation code. Throws `CodecError` on an invalid operation. */
   write(writer: BytesWriter, operation: Operation): void;
-  /** Inverse of `write`. Throws CodecError on anything else. */
+  /** Inverts `write`. Throws `CodecError` on malformed input. */
   read(reader: BytesReader): Operation;
-  /** Does it on the overlay. Never throws, whatever a client sent. */
+  /**
+   * Executes the operation on the overlay. It must not throw on any client input (invariant:
+   * apply-never-throws).
+   */
   run(work: Work, operation: Operation): Answer;
 }
 
-// expiry: u8 0 keep, 1 none, 2 after + f64, 3 at + f64, from feature level `Leases` on 4 lease + f64
+// Expiry layout: u8 0 keep, 1 none, 2 after + f64, 3 at + f64, 4 lease + f64 (level `Leases`).
 
 export const NEVER: Expiry = { kind: "none" };
 export const KEEP: Expiry = { kind: "keep" };

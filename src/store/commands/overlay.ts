@@ -1,5 +1,6 @@
-// The state as the operations of one transaction see it: what earlier ones changed lies over the records. Nothing of
-// it is in the store until the whole transaction has succeeded.
+// Write buffer of one extended transaction, layered over the store's records. Later operations see
+// the writes of earlier operations. The store changes only after the entire transaction has
+// succeeded.
 
 import type { Revision } from "../../base/ids.ts";
 import { type Lease, Leases } from "../leases.ts";
@@ -23,41 +24,41 @@ import type {
 } from "../types.ts";
 import { isLong, LONG_MARK, type StoredValue } from "../value.ts";
 
-/** A record that was written, or a key that was removed. */
+/** A buffered write: a new record or a removal. */
 export type Change =
-  /** `lists`: what becomes of the items of a long value. */
+  /** `lists` describes the change to the items of a large collection. */
   | RecordView & { readonly lists?: ListsChange }
   | { readonly removed: "delete" | "expire"; readonly key: Key };
 
-/** The records below an overlay, expired ones included. */
+/** Read access to the records under an overlay, including expired records. */
 export interface Table {
   get(key: Key): RecordView | undefined;
-  /** The items of a long value. */
+  /** Returns the item lists of a large collection. */
   lists?(key: Key): Lists | undefined;
-  /** In byte order. */
+  /** Returns the records of [start, end) in byte order. */
   range(start: Key, end: Key): Iterable<RecordView>;
 }
 
 export class Overlay {
   readonly #table: Table;
   readonly #timeMs: PartitionTimeMs;
-  /** Of this transaction. */
+  /** Revision of all writes in this transaction. */
   readonly revision: Revision;
-  /** What was written here; undefined: removed. */
+  /** Latest buffered record of each written key, or undefined if the key was removed. */
   readonly #written = new Map<Key, RecordView | undefined>();
-  /** In the order in which watchers are to see them. */
+  /** Buffered writes, in the order in which watchers will see them. */
   readonly changes: Change[] = [];
-  /** The items of long values that were edited or moved here. */
+  /** List sizes of the large collections that this transaction edited or moved. */
   readonly #lists = new Map<Key, CountedLists>();
-  /** The versions that these edits and moves leave. */
+  /** Versions of those collections after the edits and moves. */
   readonly #versions = new Map<Key, LongVersion>();
-  /** As they will be after this transaction; a copy of the store's once something has changed. */
+  /** Leases after this transaction. The store's table is cloned on the first change. */
   #leases: Leases;
   #ownsLeases = false;
   readonly #stepsMs: number;
   readonly #caller: LeaseCaller | undefined;
 
-  /** `leases` are the store's, `stepsMs` the steps of partition time. */
+  /** `leases` is the store's lease table. `stepsMs` is partition time minus steady time. */
   constructor(
     table: Table,
     timeMs: PartitionTimeMs,
@@ -88,7 +89,7 @@ export class Overlay {
     return expiresAtMs === undefined || expiresAtMs > this.#timeMs;
   }
 
-  /** The live record of `key`. */
+  /** Returns the live record of `key`, including buffered writes. */
   get(key: Key): RecordView | undefined {
     const record = this.#written.has(key) ? this.#written.get(key) : this.#table.get(key);
     if (record === undefined || !this.#isLive(record)) return undefined;
@@ -97,7 +98,7 @@ export class Overlay {
       : this.#leases.shown(plainRecord(record), this.#stepsMs);
   }
 
-  /** Why no key can be written with this expiry; undefined if one can. */
+  /** Returns the error that prevents writing a key with this expiry, if any. */
   refusal(expiry: Expiry): OperationError | undefined {
     if (expiry.kind !== "lease") return undefined;
     const lease = this.#leases.get(expiry.lease || this.revision);
@@ -111,12 +112,12 @@ export class Overlay {
     return this.#lists.get(key) ?? new CountedLists(this.#table.lists?.(key) ?? []);
   }
 
-  /** Returns the current version of the long value that `key` holds. */
+  /** Returns the current version of the large collection at `key`. */
   versionOf(key: Key): LongVersion {
     return this.#versions.get(key) ?? { base: this.#table.lists?.(key) ?? [], edits: [] };
   }
 
-  /** Edits a long value, if its items allow it; undefined if they don't. */
+  /** Buffers edits of a large collection. Returns undefined if they do not fit its items. */
   edit(operation: EditOperation, live: RecordView | undefined): Revision | undefined {
     const { key, contentType, isNew, edits, expiry = { kind: "keep" } } = operation;
     if (!isNew && !(isLong(live?.value) && live.contentType === contentType)) return undefined;
@@ -128,7 +129,7 @@ export class Overlay {
     return this.set(key, LONG_MARK, contentType, expiry, live, { kind: "edit", isNew, edits });
   }
 
-  /** Gives `key`, whose live record is `live`, what another key holds. */
+  /** Moves the record `from` to `key`, whose current live record is `live`. */
   move(from: RecordView, key: Key, live: RecordView | undefined): Revision {
     const { value, contentType, expiresAtMs } = from;
     const lease = this.#leases.of(from.key);
@@ -149,8 +150,9 @@ export class Overlay {
   }
 
   /**
-   * Writes `key`, whose live record is `live`. A time that is over removes it; then the revision is 0. `lists` says what
-   * becomes of a long value's items, if anything does.
+   * Buffers a write of `key`, whose current live record is `live`, and returns the new revision. An
+   * expiry in the past removes the key instead and returns 0. `lists` describes any change to the
+   * items of a large collection.
    */
   set(
     key: Key,
@@ -177,7 +179,7 @@ export class Overlay {
     return revision;
   }
 
-  /** The lease that holds `key` once it is written. */
+  /** Returns the lease that `key` is attached to after the write. */
   #leaseAfter(key: Key, expiry: Expiry, live: RecordView | undefined): Revision | undefined {
     if (expiry.kind === "lease") return expiry.lease || this.revision;
     return expiry.kind === "keep" && live !== undefined ? this.#leases.of(key) : undefined;
@@ -189,7 +191,7 @@ export class Overlay {
     if (this.#leases.of(key) !== undefined) this.#changedLeases().detach(key);
   }
 
-  /** Begins the lease of this transaction; false if there are too many. */
+  /** Grants this transaction's lease. Returns false if its owner has too many leases. */
   grant({ key, ttlMs }: GrantOperation): boolean {
     const lease = { id: this.revision, key, ttlMs, owner: this.#caller?.owner };
     if (!this.#leases.admits(lease)) return false;
@@ -207,14 +209,16 @@ export class Overlay {
     return found?.key === key ? found : undefined;
   }
 
-  /** Has the lease begin its time anew. Returns that time; undefined if it has ended. */
+  /** Restarts the lease's TTL and returns the TTL, or undefined if the lease no longer exists. */
   renew(operation: RenewOperation): number | undefined {
     const lease = this.#leaseOf(operation);
     if (lease !== undefined) this.#setLease(lease);
     return lease?.ttlMs;
   }
 
-  /** Ends the lease and deletes its keys. Returns how many; undefined if it had ended before. */
+  /**
+   * Revokes the lease and returns the number of keys deleted, or undefined if it no longer exists.
+   */
   drop(operation: DropOperation): number | undefined {
     const lease = this.#leaseOf(operation);
     if (lease === undefined) return undefined;
@@ -223,14 +227,19 @@ export class Overlay {
     return keys.length;
   }
 
-  /** An expired record that is still there goes before its key is written anew (RULES 19). */
+  /**
+   * Removes an expired, unreaped record before its key is rewritten (invariant: logical-expiry).
+   */
   #reap(key: Key): void {
     if (this.#written.has(key)) return;
     const expired = this.#table.get(key);
     if (expired !== undefined) this.remove(expired, "expire");
   }
 
-  /** Partition time at which a key with this record would expire, as readers are shown it; undefined: never. */
+  /**
+   * Returns the partition time at which a key written with `expiry` expires, or undefined for
+   * never.
+   */
   expiryOf(expiry: Expiry, live: RecordView | undefined): PartitionTimeMs | undefined {
     switch (expiry.kind) {
       case "keep":
@@ -238,7 +247,7 @@ export class Overlay {
       case "none":
         return undefined;
       case "after":
-        // Clamped so that it stays a whole number that images can carry.
+        // The time is clamped to a safe integer, so that snapshots can encode it.
         return Math.min(this.#timeMs + expiry.ttlMs, Number.MAX_SAFE_INTEGER);
       case "at":
         return expiry.timeMs;
@@ -249,7 +258,9 @@ export class Overlay {
     }
   }
 
-  /** Live records of [start, end) in byte order; undefined if there are more than `limit`. */
+  /**
+   * Returns the live records of [start, end) in byte order, or undefined if they exceed `limit`.
+   */
   range(start: Key, end: Key, limit: number): RecordView[] | undefined {
     const found: RecordView[] = [];
     for (const [key, record] of this.#written) {

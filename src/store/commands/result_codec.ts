@@ -1,11 +1,14 @@
-// The binary form of an extended transaction's results, as the idempotency table's image holds them. Owns the layout.
+// Codec for the operation results of an extended transaction, as snapshots of the idempotency table
+// store them.
 //
-//   result: its place in the table below u8, then its members in their order, but
-//     put            flags u8: 1 created, 2 previous, 4 key | revision | previous: held | key: u16 length, bytes
-//     delete         flags u8: 1 deleted, 2 previous | revision | previous: held
-//     skipped        flags u8: 2 previous | revision | previous: held
-//   held:   revision | record u8: 0 none or not remembered, 1 follows | record
-//   record: key: u16 length, bytes | u8 length, content type | create revision | expiry (0: none) | value (value.ts)
+//   result: u8 position in the `RESULT` table, then its fields in table order, except for:
+//     put      flags u8 (1 created, 2 previous, 4 key) | revision | previous: held
+//              | key: u16 length, bytes
+//     delete   flags u8 (1 deleted, 2 previous) | revision | previous: held
+//     skipped  flags u8 (2 previous) | revision | previous: held
+//   held:   revision | u8 (0 absent or omitted, 1 record follows) | record
+//   record: u16 length, key | u8 length, content type | create revision | expiry (0: none)
+//           | value (`value.ts`)
 
 import { type BytesReader, type BytesWriter, CodecError } from "../../base/codec.ts";
 import {
@@ -47,7 +50,7 @@ const DONE = 1;
 const PREVIOUS = 2;
 const KEY = 4;
 
-/** Throws CodecError on anything else than what it wrote. */
+/** Codec for one operation result. It throws `CodecError` on malformed input. */
 export const RESULT: Form<TxnOperationResult> = tagged<TxnOperationResult>({
   get: {
     write: writeHeld,

@@ -1,5 +1,5 @@
-// What the operations of one transaction work on, and how much of it: the overlay, and the bounds of what they may read,
-// write and answer together.
+// Execution context of one extended transaction: its overlay, and the accounting of its work, range
+// keys and response size against its limits.
 
 import type { DocumentRenderer, LongVersion } from "../long/documents.ts";
 import { plainRecord } from "../records/record_page.ts";
@@ -17,13 +17,15 @@ import type {
 import { isLong, storedLength, type StoredValue } from "../value.ts";
 import type { Overlay } from "./overlay.ts";
 
-/** Why the whole transaction fails, however it treats failing operations. */
+/** Exceeded limit, which fails the entire transaction regardless of `onFailure`. */
 export type Excess = "range-too-large" | "txn-too-large";
 
-/** What an operation answers. */
+/** Return value of an operation. */
 export type Answer = TxnOperationResult | Excess;
 
-/** What a record in an answer counts beside its value: its names may be escaped on the way. */
+/**
+ * Fixed cost of a record in a response. Its key and content type also count as if fully escaped.
+ */
 const RECORD_OVERHEAD_BYTES = 256;
 const ESCAPED_CHARACTER_BYTES = 6;
 
@@ -38,7 +40,7 @@ export class Work {
   #workBytes = 0;
   #answerBytes = 0;
   #documentsBytes = 0;
-  /** Records of long values in the answer, with the version that each was read at. */
+  /** Large collections in the response, with the version at which each was read. */
   readonly #longRecords: { record: { value: StoredValue } & RecordView; version: LongVersion }[] =
     [];
 
@@ -47,20 +49,24 @@ export class Work {
     this.limits = limits;
   }
 
-  /** The bytes counted so far, including those that exceeded a limit. */
+  /** Bytes counted so far, including bytes that exceeded a limit. */
   get usage(): TxnUsage {
     const usage = { workSizeBytes: this.#workBytes, answerSizeBytes: this.#answerBytes };
     const documentsSizeBytes = this.#documentsBytes;
     return documentsSizeBytes === 0 ? usage : { ...usage, documentsSizeBytes };
   }
 
-  /** Counts bytes that are read or written to compute something; false if there are too many. */
+  /**
+   * Counts bytes read or written for a computation. Returns false if the work limit is exceeded.
+   */
   count(bytes: number): boolean {
     this.#workBytes += bytes;
     return this.#workBytes <= this.limits.workSizeBytesMax;
   }
 
-  /** What a key holds, as the answer has it; a string if the answer becomes too long. */
+  /**
+   * Returns a key's state for the response, or "txn-too-large" if the response limit is exceeded.
+   */
   held(live: RecordView | undefined): Held | Excess {
     if (live === undefined) return { revision: 0 };
     const names = live.key.length + live.contentType.length;
@@ -75,8 +81,8 @@ export class Work {
   }
 
   /**
-   * Replaces the marks of long values in the answer with their documents, as far as they fit. Call
-   * it after the last operation, so that a document never makes the transaction fail.
+   * Replaces the collection markers in the response with JSON values, as far as they fit. Call it
+   * after the last operation, so that a rendered value never makes the transaction fail.
    */
   showDocuments(renderer: DocumentRenderer): void {
     const { valueSizeBytesMax, answerSizeBytesMax } = this.limits;
@@ -90,14 +96,14 @@ export class Work {
     }
   }
 
-  /** Live records of [start, end); undefined if ranges touch too many keys. */
+  /** Returns the live records of [start, end), or undefined if the range key limit is exceeded. */
   range(start: Key, end: Key): readonly RecordView[] | undefined {
     const found = this.overlay.range(start, end, this.limits.rangeKeysMax - this.#rangeKeys);
     this.#rangeKeys += found?.length ?? 0;
     return found;
   }
 
-  /** Writes a computed value; an existing key keeps its content type. Returns its revision. */
+  /** Writes a computed value and returns its revision. An existing key keeps its content type. */
   change(
     operation: {
       readonly key: Key;

@@ -1,18 +1,18 @@
-// Numbers for the content types that records name, because they repeat. Not replicated: a number means something
-// within this process only, and a type without one is written out.
+// Interns content types as one-byte IDs for in-memory records. The IDs are local to this process
+// and are never replicated. A type that has no ID is stored in full.
 
 import { bytesFromLatin1, latin1FromRange, NO_BYTES } from "../../base/bytes.ts";
 
-/** One byte, and 0 is none. */
+/** Maximum number of interned types. An ID takes one byte, and 0 means "not interned". */
 const TYPES_MAX = 255;
 
 const names: string[] = [""];
 const numbers = new Map<string, number>();
 let last = 0;
-/** The last type's name. */
+/** Bytes of the most recently used type. */
 let lastBytes: Uint8Array = NO_BYTES;
 
-/** The type's number; 0 if it has none. */
+/** Returns the type's ID, and interns the type if necessary. Returns 0 if it cannot be interned. */
 export function numberOfType(type: string): number {
   if (type === names[last]) return last;
   let number = numbers.get(type);
@@ -25,7 +25,7 @@ export function numberOfType(type: string): number {
   return last = number;
 }
 
-/** The same for the type that stands at `at`; makes no string if it is the last one asked for. */
+/** Returns the ID of the type encoded at `at`. The most recently used type allocates no string. */
 export function numberOfTypeAt(bytes: Uint8Array, at: number, length: number): number {
   const guess = lastBytes;
   let same = 0;

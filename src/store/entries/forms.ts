@@ -1,15 +1,16 @@
-// Forms: how a value stands in bytes, said once for both ways. Whatever does not fit throws CodecError.
+// Codec combinators: each `Form` describes a binary layout once, for both encoding and decoding.
+// Invalid input throws `CodecError`.
 
 import { type BytesReader, type BytesWriter, CodecError } from "../../base/codec.ts";
 import { checkLength } from "./fields.ts";
 
 export interface Form<T> {
   write(writer: BytesWriter, value: T): void;
-  /** Inverse of `write`. */
+  /** Inverts `write`. */
   read(reader: BytesReader): T;
 }
 
-/** The item at `place` of a table of codes. Throws CodecError. */
+/** Looks up a stored code in `table`. Throws `CodecError` if the code is out of range. */
 export function pick<T>(table: readonly T[], place: number, what: string): T {
   if (place >= table.length) throw new CodecError(`Cannot read ${what}: unknown code ${place}`);
   return table[place];
@@ -27,7 +28,7 @@ export const U32: Form<number> = {
   write: (writer, value) => writer.u32(value),
   read: (reader) => reader.u32(),
 };
-/** A whole number in 0..2^53-1, as an f64. */
+/** Codec for an integer in 0..2^53-1, encoded as an f64. */
 export const INTEGER: Form<number> = {
   write: (writer, value) => writer.integer(value),
   read: (reader) => reader.integer(),
@@ -37,12 +38,12 @@ export const BOOLEAN: Form<boolean> = {
   read: (reader) => reader.boolean(),
 };
 
-/** What the place of a value says already: it takes no room. */
+/** Returns a codec for a value that is implied by its context and takes no bytes. */
 export function constant<const T>(value: T): Form<T> {
   return { write: () => {}, read: () => value };
 }
 
-/** The members of an object, in this order. */
+/** Returns a codec for an object, which encodes its fields in the order of `forms`. */
 export function members<T extends object>(
   forms: { readonly [Name in keyof T]-?: Form<T[Name]> },
 ): Form<T> {
@@ -59,7 +60,9 @@ export function members<T extends object>(
   };
 }
 
-/** Values of several kinds: each after the place of its kind among these. */
+/**
+ * Returns a codec for a tagged union. The tag byte is the position of the value's kind in `forms`.
+ */
 export function tagged<T extends { readonly kind: string }>(
   forms: { readonly [Kind in T["kind"]]?: Form<Extract<T, { readonly kind: Kind }>> },
 ): Form<T> {
@@ -75,7 +78,7 @@ export function tagged<T extends { readonly kind: string }>(
   };
 }
 
-/** Items after their number, whose form has room for `max`. */
+/** Returns a codec for up to `max` items, prefixed with their number in the `count` format. */
 export function list<T>(
   what: string,
   count: Form<number>,

@@ -1,6 +1,8 @@
-// The binary form of a decided result, as the idempotency table's image holds it: a code u8, then its members in the
-// order of the table. Owns the layout. A transaction's result is written as `txn` if that has room for it: 255 results
-// of the first four kinds, without records.
+// Codec for command results, as snapshots of the idempotency table store them: a u8 code, then the
+// fields in the order of the `FORMS` table.
+//
+// A transaction result uses the compact `txn` layout if it has at most 255 operation results, all
+// of the four original kinds and without records. Otherwise it uses `extended`.
 
 import { assert } from "../../base/assert.ts";
 import type { BytesReader, BytesWriter } from "../../base/codec.ts";
@@ -23,7 +25,7 @@ import {
 
 const RESULTS_MAX = 255;
 
-/** What the first release knew of a transaction's results. */
+/** Operation results of the first release's format. */
 const FIRST = {
   get: {
     write: (writer, { revision }) => INTEGER.write(writer, revision),
@@ -38,7 +40,7 @@ function txn(results: Form<readonly TxnOperationResult[]>) {
   return members({ kind: constant("txn"), succeeded: BOOLEAN, revision: INTEGER, results });
 }
 
-/** In the order of their codes. */
+/** Results in the order of their stored codes. Only append to this table. */
 const FORMS = {
   put: FIRST.put,
   deleted: members({ kind: constant("deleted"), revision: INTEGER }),
@@ -58,7 +60,7 @@ const FORMS = {
 const NAMES = Object.keys(FORMS);
 const BY_CODE = Object.values(FORMS) as readonly Form<CommandResult>[];
 
-/** Appends `result` to `writer`. A refusal by the idempotency table is no outcome to be kept. */
+/** Encodes `result`, which must be cacheable. Rejections by the idempotency table are not. */
 export function writeResult(writer: BytesWriter, result: CommandResult): void {
   const name = result.kind === "txn" && isExtended(result.results) ? "extended" : result.kind;
   const code = NAMES.indexOf(name);
@@ -67,7 +69,7 @@ export function writeResult(writer: BytesWriter, result: CommandResult): void {
   BY_CODE[code].write(writer, result);
 }
 
-/** Whether the first form has no room for the results. */
+/** Returns whether the results need the `extended` layout. */
 function isExtended(results: readonly TxnOperationResult[]): boolean {
   return results.length > RESULTS_MAX ||
     results.some((one) =>
@@ -76,7 +78,7 @@ function isExtended(results: readonly TxnOperationResult[]): boolean {
     );
 }
 
-/** Reads what {@linkcode writeResult} wrote. Throws CodecError on anything else. */
+/** Inverts {@linkcode writeResult}. Throws `CodecError` on malformed input. */
 export function readResult(reader: BytesReader): CommandResult {
   return pick(BY_CODE, reader.u8(), "result").read(reader);
 }

@@ -1,12 +1,14 @@
-// One log entry for the changes of many requests. What an entry costs (headers, messages, waiters, in the core, the
-// log and the links of every replica) is then paid once for all of them. Owns the layout, and the rule that an
-// entry names a key at most once: its changes share its index as revision, and a condition could not tell two apart.
+// Batched entries: one Raft entry that holds the independent single-key writes of many requests.
+// Batching amortizes the per-entry cost in Raft, the WAL and the peer links of every replica.
+//
+// An entry names each key at most once. All its writes have the entry's index as their revision, so
+// a condition could not distinguish two writes of one key (invariant: one-write-per-key-per-entry).
 //
 //   offset size  field
-//   0      1     feature level, SharedEntries
-//   1      1     0, where an entry of its own has the kind of its command
-//   2      2     count of changes, 1..SHARED_CHANGES_MAX
-//   4      …     changes: u32 length | envelope.ts; puts, deletes and touches only
+//   0      1     feature level `SharedEntries`
+//   1      1     0, where other entries have their command code
+//   2      2     number of writes, 1..SHARED_CHANGES_MAX
+//   4      …     writes: u32 length | envelope (`envelope.ts`) of a put, delete or touch
 
 import { assert } from "../../base/assert.ts";
 import { copyRange, hexFromBytes, latin1FromRange } from "../../base/bytes.ts";
@@ -15,15 +17,15 @@ import { Level } from "../../base/levels.ts";
 import { OWNER_SIZE_BYTES } from "../owners.ts";
 import type { Idempotency } from "../types.ts";
 
-/** An entry takes no more changes than this: a few ms of apply. */
+/** Maximum number of writes in one entry, which take a few ms to apply. */
 export const SHARED_CHANGES_MAX = 1000;
-/** It is closed by the change that would bring it to this size. */
+/** Maximum size of an entry with more than one write. Further writes go into the next entry. */
 export const SHARED_SIZE_BYTES_MAX = 256 * 1024;
 
 const HEADER_SIZE_BYTES = 4;
 const LENGTH_SIZE_BYTES = 4;
 
-// Of envelope.ts.
+// These constants mirror the layout in `envelope.ts`.
 const KIND_PUT = 1;
 const KIND_DELETE = 2;
 const KIND_TOUCH = 3;
@@ -34,24 +36,24 @@ const IDEMPOTENCY_KEY = 1;
 const IDEMPOTENCY_SESSION = 2;
 const IDEMPOTENCY_OWNED_KEY = 3;
 const IDEMPOTENCY_OWNED_SESSION = 4;
-/** An owner with its length byte. */
+/** Size of an owner, including its length byte. */
 const OWNER_FIELD_BYTES = 1 + OWNER_SIZE_BYTES;
-/** After the fingerprint: by idempotency kind, where a key's length stands, and how many bytes a session takes. */
+/** Size of the fingerprint, which precedes the idempotency key or the session fields. */
 const FINGERPRINT_SIZE_BYTES = 16;
 const SESSION_SIZE_BYTES = 32;
 const SESSION_ID_SIZE_BYTES = 16;
 
-/** Whether an encoded envelope may go into an entry with others: it is a change of one key. */
+/** Returns whether an encoded envelope can be batched: it is a put, delete or touch. */
 export function mayShare(envelope: Uint8Array): boolean {
   return envelope[0] === Level.First && envelope[1] >= KIND_PUT && envelope[1] <= KIND_TOUCH;
 }
 
-/** Whether an entry holds the changes of several requests. */
+/** Returns whether an entry is a batched entry. */
 export function isShared(entry: Uint8Array): boolean {
   return entry[0] === Level.SharedEntries && entry[1] === 0;
 }
 
-/** Where the condition stands in the envelope at `start`, which {@linkcode mayShare}. */
+/** Returns the offset of the condition in the batchable envelope at `start`. */
 function conditionOffset(bytes: Uint8Array, start: number): number {
   const at = start + BODY_OFFSET;
   switch (bytes[start + 2]) {
@@ -69,21 +71,21 @@ function conditionOffset(bytes: Uint8Array, start: number): number {
   }
 }
 
-/** Where the length of the key stands in the envelope at `start`, which {@linkcode mayShare}. */
+/** Returns the offset of the key's length prefix in the batchable envelope at `start`. */
 function keyOffset(bytes: Uint8Array, start: number): number {
   let at = conditionOffset(bytes, start);
   at += bytes[at] === CONDITION_REVISION ? 9 : 1;
-  return bytes[start + 1] === KIND_DELETE ? at : at + 8; // deletes have no time to live
+  return bytes[start + 1] === KIND_DELETE ? at : at + 8; // A delete has no TTL.
 }
 
 function u32At(bytes: Uint8Array, at: number): number {
   return (bytes[at] << 24 | bytes[at + 1] << 16 | bytes[at + 2] << 8 | bytes[at + 3]) >>> 0;
 }
 
-/** Slots of the table of keys: a power of two, a quarter full at most. */
+/** Capacity of the key hash set: a power of two that keeps its load factor below 25%. */
 const SLOTS = 4096;
 
-/** Hashes of the keys that an entry names. Two keys with one hash only make the second begin another entry. */
+/** Set of the key hashes in one entry. A collision only moves a write to the next entry. */
 class KeysSeen {
   readonly #hashes = new Uint32Array(SLOTS);
   readonly #generations = new Uint32Array(SLOTS);
@@ -97,7 +99,7 @@ class KeysSeen {
     }
   }
 
-  /** False if the key of the envelope at `start` was there. */
+  /** Adds the key of the envelope at `start`. Returns false if its hash was already present. */
   add(bytes: Uint8Array, start: number): boolean {
     let at = keyOffset(bytes, start);
     const end = at + 2 + (bytes[at] << 8 | bytes[at + 1]);
@@ -116,10 +118,10 @@ class KeysSeen {
   }
 }
 
-/** Scratch: one entry is gathered at a time. */
+/** Shared scratch set, which is safe because only one entry is built at a time. */
 const seen = new KeysSeen();
 
-/** Changes that stand side by side in `bytes`: a single envelope, or several, each after its length. */
+/** Byte range with either one envelope (`isBare`) or several length-prefixed envelopes. */
 interface Piece {
   readonly bytes: Uint8Array;
   readonly start: number;
@@ -128,8 +130,8 @@ interface Piece {
 }
 
 /**
- * The next entry while it gathers. Ask with `admits` for one change after the other, in order; then say with `add`
- * which bytes they were. One gatherer at a time is in use.
+ * Builder of one batched entry. Call `admits` for each write in order, and then `add` with the byte
+ * ranges of the admitted writes. Only one builder may be in use at a time.
  */
 export class EntryGatherer {
   #pieces: Piece[] = [];
@@ -140,18 +142,22 @@ export class EntryGatherer {
     seen.clear();
   }
 
-  /** Whether the envelope at [start, end) goes into this entry; if so, it counts as its next change. */
+  /**
+   * Returns whether the envelope at [start, end) fits in this entry, and reserves its space if so.
+   */
   admits(bytes: Uint8Array, start: number, end: number): boolean {
     const sizeBytes = this.#sizeBytes + LENGTH_SIZE_BYTES + end - start;
     const isFull = this.#count === SHARED_CHANGES_MAX || sizeBytes > SHARED_SIZE_BYTES_MAX;
-    // The first change fits, however long it is.
+    // The first write is admitted whatever its size.
     if ((isFull && this.#count > 0) || !seen.add(bytes, start)) return false;
     this.#count++;
     this.#sizeBytes = sizeBytes;
     return true;
   }
 
-  /** `bytes` [start, end) hold changes that were admitted: one, if `isBare`, else each after its length. */
+  /**
+   * Adds admitted writes: a single envelope if `isBare`, and length-prefixed envelopes otherwise.
+   */
   add(bytes: Uint8Array, start: number, end: number, isBare: boolean): void {
     this.#pieces.push({ bytes, start, end, isBare });
   }
@@ -182,13 +188,18 @@ function setU32(into: Uint8Array, at: number, value: number): void {
   into[at + 3] = value;
 }
 
-/** Walks over changes that stand side by side, each after its length, and tells where their fields are. */
+/**
+ * Cursor over length-prefixed envelopes, which reads their fields in place without decoding them.
+ */
 export class ChangeCursor {
   readonly bytes: Uint8Array;
-  /** Of the envelope. */
+  /** Offset of the current envelope. */
   start = 0;
   end: number;
-  /** The last session's id, and where it stood: one client's writes stand together. */
+  /**
+   * Most recent session ID, cached with its offset because one client's writes are usually
+   * adjacent.
+   */
   #sessionId = "";
   #sessionAt = 0;
 
@@ -197,7 +208,7 @@ export class ChangeCursor {
     this.end = at;
   }
 
-  /** Goes to the next change. False at the end. */
+  /** Advances to the next write. Returns false at the end. */
   next(): boolean {
     const { bytes } = this;
     if (this.end === bytes.length) return false;
@@ -207,12 +218,12 @@ export class ChangeCursor {
     return true;
   }
 
-  /** As a view. */
+  /** View of the current envelope. */
   get envelope(): Uint8Array {
     return this.bytes.subarray(this.start, this.end);
   }
 
-  /** Whether it is a put or a delete that carries neither condition nor idempotency key. */
+  /** Whether the write is a put or delete without a condition or a sessionless idempotency key. */
   get isPlain(): boolean {
     const { bytes, start } = this;
     return bytes[start] === Level.First && bytes[start + 1] <= KIND_DELETE &&
@@ -220,7 +231,7 @@ export class ChangeCursor {
       bytes[conditionOffset(bytes, start)] === 0;
   }
 
-  /** Its place in a client's session; undefined without one. */
+  /** Session fields of the write, or undefined if it is not in a session. */
   get session(): Extract<Idempotency, { kind: "session" }> | undefined {
     const { bytes, start } = this;
     const isOwned = bytes[start + 2] === IDEMPOTENCY_OWNED_SESSION;
@@ -259,34 +270,34 @@ export class ChangeCursor {
     return f64At(this.bytes, this.start + TIME_OFFSET);
   }
 
-  /** Of a plain put; 0: none. */
+  /** TTL of an unconditional put, or 0 for none. */
   get ttlMs(): number {
     return f64At(this.bytes, conditionOffset(this.bytes, this.start) + 1);
   }
 
-  /** Where the length of the key stands. */
+  /** Offset of the key's length prefix. */
   get keyAt(): number {
     return keyOffset(this.bytes, this.start);
   }
 }
 
-/** How many changes an entry holds. */
+/** Returns the number of writes in a batched entry. */
 export function countOfShared(entry: Uint8Array): number {
   return entry[2] << 8 | entry[3];
 }
 
-/** The changes of a shared entry. */
+/** Returns a cursor over the writes of a batched entry. */
 export function changesOf(entry: Uint8Array): ChangeCursor {
   return new ChangeCursor(entry, HEADER_SIZE_BYTES);
 }
 
-/** The envelopes that stand side by side, each after its length, as views. */
+/** Yields a view of each length-prefixed envelope in `changes`. */
 export function* envelopesIn(changes: Uint8Array): Generator<Uint8Array, void> {
   const change = new ChangeCursor(changes);
   while (change.next()) yield change.envelope;
 }
 
-/** The envelopes of a shared entry, as views, in order. */
+/** Yields a view of each envelope in a batched entry, in order. */
 export function* envelopesOf(entry: Uint8Array): Generator<Uint8Array, void> {
   const changes = changesOf(entry);
   let left = countOfShared(entry);

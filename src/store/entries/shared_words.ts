@@ -1,17 +1,19 @@
-// A growing array of 32-bit words whose clone costs a copy of its list of segments: a segment is copied when
-// one side first writes to it. Owns the sharing; knows no content.
+// Growable copy-on-write array of 32-bit words. A clone copies only the list of segments, and each
+// side copies a segment when it first writes to it.
 
 const SEGMENT_BITS = 10;
 const SEGMENT_WORDS = 1 << SEGMENT_BITS;
 const SEGMENT_MASK = SEGMENT_WORDS - 1;
 
-/** Words that were never set are 0. */
+/** Copy-on-write array whose unset words read as 0. */
 export class SharedWords {
   #segments: Uint32Array[] = [];
-  /** *Invariant:* a segment is written to only by an array that owns it, and no other array has it. */
+  /**
+   * Whether this array is the sole owner of each segment. Only owned segments are written in place.
+   */
   #owned: boolean[] = [];
 
-  /** A copy that later changes of either side do not touch. */
+  /** Returns a copy that is isolated from later changes on either side. */
   clone(): SharedWords {
     const copy = new SharedWords();
     copy.#segments = this.#segments.slice();
@@ -20,7 +22,7 @@ export class SharedWords {
     return copy;
   }
 
-  /** What the words take, shared segments included. */
+  /** Memory used, including shared segments. */
   get sizeBytes(): number {
     return this.#segments.length * SEGMENT_WORDS * 4;
   }
@@ -30,7 +32,7 @@ export class SharedWords {
     return segment === undefined ? 0 : segment[index & SEGMENT_MASK];
   }
 
-  /** Grows the array as far as needed. Segments are made in order: skip none. */
+  /** Sets a word, and grows the array if necessary. Callers must not skip an entire segment. */
   set(index: number, word: number): void {
     const at = index >>> SEGMENT_BITS;
     if (!this.#owned[at]) this.#own(at);

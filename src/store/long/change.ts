@@ -1,12 +1,14 @@
-// What became of a long value's items with a change of its key, as the watch history keeps it, and backups with it. One
-// character per byte: e edits, or n edits of a new long value, or m and the key that it came from; nothing: they stayed.
+// Encodes a change to a large collection's items, as the watch history and backups store it.
+//
+// The encoding is a latin1 string: "e" and the edits, "n" and the edits of a new collection, or "m"
+// and the source key of a move. The empty string means that the items are unchanged.
 
 import { bytesFromLatin1, latin1FromBytes } from "../../base/bytes.ts";
 import type { Key } from "../types.ts";
 import type { LongMark } from "../value.ts";
 
 export type ListsChange =
-  /** `isNew`: the lists begin empty, whatever the key held. */
+  /** With `isNew`, the edits apply to empty lists, whatever the key held before. */
   | { readonly kind: "edit"; readonly isNew: boolean; readonly edits: Uint8Array }
   | { readonly kind: "move"; readonly from: Key };
 
@@ -15,7 +17,7 @@ export function changeText(change: ListsChange): string {
   return (change.isNew ? "n" : "e") + latin1FromBytes(change.edits);
 }
 
-/** Undefined: the items are as they were. */
+/** Decodes the change in a collection marker. Returns undefined if the items are unchanged. */
 export function listsChangeIn({ long }: LongMark): ListsChange | undefined {
   if (long === "") return undefined;
   const rest = long.slice(1);

@@ -1,4 +1,4 @@
-// Renders long values as JSON documents within a CPU budget, for transactions and watch events.
+// Renders large collections as JSON values within a CPU budget, for transactions and watch events.
 
 import { DOCUMENT_ITEM_WORK_BYTES } from "../../base/limits.ts";
 import type { ContentType } from "../types.ts";
@@ -6,15 +6,15 @@ import { type Lists, makeEdits } from "./edits.ts";
 import { ItemList } from "./item_list.ts";
 import { documentOf, mayFitDocument, measureDocumentWork } from "./layouts.ts";
 
-/** One version of a long value: the `base` lists with `edits` applied in order. */
+/** One version of a large collection: the `base` lists with `edits` applied in order. */
 export interface LongVersion {
   readonly base: Lists;
   readonly edits: readonly Uint8Array[];
 }
 
 /**
- * Counts the work of rendering. The count depends only on the items, never on how they are spread
- * over leaves, so all replicas stop at the same document.
+ * Renderer with a work budget. The work counted depends only on the items, never on their layout in
+ * leaves, so all replicas stop at the same collection.
  */
 export class DocumentRenderer {
   #workLeftBytes: number;
@@ -23,12 +23,12 @@ export class DocumentRenderer {
     this.#workLeftBytes = workBytesMax;
   }
 
-  /** Whether the budget is used up. The document that exceeds it is still rendered. */
+  /** Whether the budget is used up. The collection that exceeds the budget is still rendered. */
   get isExhausted(): boolean {
     return this.#workLeftBytes <= 0;
   }
 
-  /** Returns the document, or undefined if it exceeds `sizeBytesMax` or the budget is used up. */
+  /** Returns the JSON value, or undefined if it exceeds `sizeBytesMax` or the budget is used up. */
   render(
     contentType: ContentType,
     { base, edits }: LongVersion,

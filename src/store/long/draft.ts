@@ -1,20 +1,24 @@
-// How a long value is looked at and changed. Its items stand in numbered lists beside its record (layout.ts says what is in
-// them), and `Store.lists(key)` gives them:
+// Builds the edits for a large collection by speculatively changing copy-on-write forks of its
+// lists.
 //
-//   const lists = store.lists(key);             undefined: the key has no long value
-//   const place = lists[0].find(bytes);         by key; `found` says whether it is there
-//   lists[0].at(place, item);                   where the item stands: nothing is copied
+// A large collection keeps its items in numbered lists outside its record. `layouts.ts` defines
+// their contents. To read them:
 //
-// What a command does is tried on a draft, which leaves the lists as they are, and committed as an operation:
+//   const lists = store.lists(key);       // undefined unless the key is a large collection
+//   const place = lists[0].find(bytes);   // lists[0].found reports an exact match
+//   lists[0].at(place, item);             // points `item` at the stored bytes
 //
-//   const draft = new LongDraft(lists);         without lists: of a new long value
-//   draft.list(0).find(bytes);                  sees what the draft did before
-//   draft.splice(0, place, 1, newItem);         replaces one item
-//   const edits = draft.take();                 what it has done since the last call
-//   draft.release();                            its lists are not looked at any more
-//   { kind: "edit", key, contentType, isNew: lists === undefined, edits }
+// To change them, edit a draft and commit its edits as a transaction operation:
 //
-// The transaction has to compare the key's revision (RULES 69).
+//   const draft = new LongDraft(lists);   // omit `lists` for a new collection
+//   draft.list(0).find(bytes);            // sees the draft's earlier changes
+//   draft.splice(0, place, 1, newItem);   // replaces one item
+//   const edits = draft.take();
+//   draft.release();
+//   const operation = { kind: "edit", key, contentType, isNew: lists === undefined, edits };
+//
+// The transaction must compare the key's revision, because edits address items by position
+// (invariant: edits-compare-revision).
 
 import { copyRange, writeLatin1 } from "../../base/bytes.ts";
 import { BytesWriter } from "../../base/codec.ts";
@@ -22,7 +26,7 @@ import { type Lists, writeEdit, writeItem } from "./edits.ts";
 import { ItemList } from "./item_list.ts";
 import type { Item } from "./leaf.ts";
 
-/** Makes items, one after the other in the same place. Texts have one character per byte. */
+/** Item builder that reuses one buffer for successive items. Strings are latin1. */
 export class NewItem implements Pick<Item, "bytes" | "at" | "end" | "keyAt"> {
   bytes = new Uint8Array(1024);
   readonly at = 0;
@@ -30,7 +34,7 @@ export class NewItem implements Pick<Item, "bytes" | "at" | "end" | "keyAt"> {
   keyAt = 0;
   #view = new DataView(this.bytes.buffer);
 
-  /** Begins an item whose key has this length: what is written first. */
+  /** Starts a new item. The first `keyLength` bytes written are its key. */
   begin(keyLength: number): this {
     this.end = 0;
     this.keyAt = keyLength < 255 ? 1 : 5;
@@ -40,7 +44,7 @@ export class NewItem implements Pick<Item, "bytes" | "at" | "end" | "keyAt"> {
     return this;
   }
 
-  /** May replace the bytes. */
+  /** Reserves `count` bytes and returns their offset. This may reallocate `bytes`. */
   #reserve(count: number): number {
     const at = this.end;
     this.end += count;
@@ -77,7 +81,7 @@ export class NewItem implements Pick<Item, "bytes" | "at" | "end" | "keyAt"> {
     return this;
   }
 
-  /** 8 bytes that stand in the order of the numbers; 0 and -0 are one (RULES 76). */
+  /** Appends a score as 8 bytes that sort in numeric order. -0 is encoded as 0. */
   score(value: number): this {
     const at = this.#reserve(8);
     this.#view.setFloat64(at, value === 0 ? 0 : value);
@@ -89,7 +93,7 @@ export class NewItem implements Pick<Item, "bytes" | "at" | "end" | "keyAt"> {
 
 const scratch = new DataView(new ArrayBuffer(8));
 
-/** Reads what {@linkcode NewItem.score} wrote. */
+/** Decodes a score that {@linkcode NewItem.score} wrote. */
 export function scoreAt(bytes: Uint8Array, at: number): number {
   const mask = bytes[at] < 128 ? 255 : 0;
   for (let i = 0; i < 8; i++) scratch.setUint8(i, bytes[at + i] ^ mask);
@@ -97,7 +101,9 @@ export function scoreAt(bytes: Uint8Array, at: number): number {
   return scratch.getFloat64(0);
 }
 
-/** What commands make of a long value, tried on copies of its lists. These must not change before `release`. */
+/**
+ * Uncommitted changes to a large collection. The original lists must not change before `release`.
+ */
 export class LongDraft {
   readonly #from: Lists;
   readonly #forks: ItemList[] = [];
@@ -107,12 +113,12 @@ export class LongDraft {
     this.#from = from;
   }
 
-  /** A list as it is now; only the draft changes it. */
+  /** Returns the draft's version of a list. Change it only through the draft. */
   list(number: number): ItemList {
     return this.#forks[number] ??= (this.#from[number] ?? new ItemList()).fork();
   }
 
-  /** Replaces `removed` items from `place` on by one, or by none. */
+  /** Removes `removed` items starting at index `place`, and inserts `item` there if it is given. */
   splice(
     number: number,
     place: number,
@@ -129,7 +135,7 @@ export class LongDraft {
     if (item !== undefined) list.insert(place, item.bytes, item.at, item.end);
   }
 
-  /** Adds `count` items at the end of a list; `items` may use one place for all of them. */
+  /** Appends `count` items to a list. `items` may reuse one buffer for all of them. */
   append(
     number: number,
     count: number,
@@ -143,24 +149,24 @@ export class LongDraft {
     }
   }
 
-  /** Bytes of all edits so far; 0: nothing has changed. */
+  /** Size of the edits that have not been taken yet. */
   get sizeBytes(): number {
     return this.#edits.length;
   }
 
-  /** The lists as they are now. Good until the draft changes or ends. */
+  /** The draft's version of all lists, valid until the draft changes or is released. */
   get lists(): Lists {
     const lists = [...this.#from];
     this.#forks.forEach((fork, number) => lists[number] = fork);
     return lists;
   }
 
-  /** The edits since the last call, or all. */
+  /** Returns and clears the edits made since the last call. */
   take(): Uint8Array<ArrayBuffer> {
     return this.#edits.take();
   }
 
-  /** Ends the draft; what was read of its lists is not looked at any more. */
+  /** Releases the forks. Items that were read from the draft become invalid. */
   release(): void {
     for (const fork of this.#forks) fork?.release();
     this.#forks.length = 0;

@@ -1,10 +1,12 @@
-// What a transaction does to the lists of a long value: replaces items by others. Owns the layout. Each edit finds the lists
-// as the ones before it left them.
+// Encoding, validation and application of edits, which are splices of a large collection's item
+// lists. Each edit applies to the result of the edits before it.
 //
-//   edit    list u8 | place, removed, inserted: 3 numbers | inserted times: length, a number; item (leaf.ts)
-//   number  7 bits a byte, the lowest first; the upper bit says that more follow
+//   edit    list u8 | position, removed, inserted: 3 varints
+//           | for each inserted item: varint length, item (`leaf.ts`)
+//   varint  7 bits per byte, least significant first; the high bit means that more bytes follow
 //
-// Place 0 is that of each item's key: the keys ascend, and are new. Place 1 is the end. Others count from 2.
+// Position 0 inserts each item at its key's sorted position, and requires new, ascending keys.
+// Position 1 appends. Any other position is a list index plus 2.
 
 import { latin1FromBytes } from "../../base/bytes.ts";
 import { BytesWriter } from "../../base/codec.ts";
@@ -12,7 +14,7 @@ import { LONG_LISTS_MAX } from "../../base/limits.ts";
 import { ItemList } from "./item_list.ts";
 import { compareBytes, type Item } from "./leaf.ts";
 
-/** Where items go that find their places when the edit is made. */
+/** Insert position that is resolved when the edit is applied. */
 export type SoughtPlace = "by-key" | "end";
 
 const BY_KEY = -2;
@@ -26,7 +28,7 @@ function writeNumber(writer: BytesWriter, value: number): void {
   writer.u8(value);
 }
 
-/** Begins an edit: `inserted` items follow, written by {@linkcode writeItem}. */
+/** Writes an edit's header. The caller then writes `inserted` items with {@linkcode writeItem}. */
 export function writeEdit(
   writer: BytesWriter,
   list: number,
@@ -48,14 +50,14 @@ export function writeItem(
   writer.range(bytes, at, end);
 }
 
-/** Steps through edits and their items; makes nothing. */
+/** Allocation-free cursor over encoded edits and their items. */
 class EditCursor {
   readonly #bytes: Uint8Array;
   list = 0;
   place = 0;
   removed = 0;
   inserted = 0;
-  /** The item, and its key. */
+  /** Offsets of the current item and its key. */
   at = 0;
   end = 0;
   keyAt = 0;
@@ -65,7 +67,7 @@ class EditCursor {
     this.#bytes = bytes;
   }
 
-  /** Whether another edit follows, once all items of this one were seen. */
+  /** Advances to the next edit, after all items of the current edit. Returns false at the end. */
   next(): boolean {
     const bytes = this.#bytes;
     if (this.end >= bytes.length) return false;
@@ -76,7 +78,10 @@ class EditCursor {
     return true;
   }
 
-  /** NaN, with which every comparison is false, if none stands there whole. */
+  /**
+   * Reads a varint. Returns NaN, which fails every later comparison, if it is truncated or too
+   * long.
+   */
   #number(): number {
     let value = 0;
     for (let scale = 1; scale < 2 ** 49 && this.end < this.#bytes.length; scale *= 128) {
@@ -87,7 +92,7 @@ class EditCursor {
     return NaN;
   }
 
-  /** False if what stands there is none. */
+  /** Advances to the next item. Returns false if the item is malformed. */
   nextItem(): boolean {
     const bytes = this.#bytes;
     const length = this.#number();
@@ -106,20 +111,25 @@ class EditCursor {
   }
 }
 
-/** Lists by their numbers; one that is not there is empty. */
+/** Item lists of a collection, indexed by list number. A missing list is empty. */
 export type Lists = readonly (ItemList | undefined)[];
 
-/** What a transaction that is being tried would make of lists: it only counts, and the lists stay as they are. */
+/**
+ * Validates edits by tracking list sizes, without changing the lists (invariant:
+ * items-change-in-apply).
+ */
 export class CountedLists {
   readonly #lists: Lists;
-  /** Of those that an edit names. */
+  /** Sizes of the lists that edits have touched. */
   readonly #sizes: number[] = [];
 
   constructor(lists: Lists) {
     this.#lists = lists;
   }
 
-  /** Whether the edits can be made after all that were taken before. After a false one the counts are worth nothing. */
+  /**
+   * Returns whether `edits` can follow the edits taken so far. After false, the sizes are invalid.
+   */
   take(edits: Uint8Array): boolean {
     const cursor = new EditCursor(edits);
     while (cursor.next()) {
@@ -150,7 +160,10 @@ export class UndoLog {
   readonly #writer = new BytesWriter();
   #undo = "";
 
-  /** Notes that `removed` items of `list`, from `place` on, are about to give way to `inserted`. */
+  /**
+   * Records the inverse of replacing `removed` items at `place` with `inserted` items. Call it
+   * before the change.
+   */
   note(number: number, list: ItemList, place: number, removed: number, inserted: number): void {
     const writer = this.#writer;
     writeEdit(writer, number, place, inserted, removed);
@@ -164,7 +177,7 @@ export class UndoLog {
     writer.clear();
   }
 
-  /** Returns the edits, one character per byte, and starts a new log. */
+  /** Returns the undo edits as a latin1 string, and clears the log. */
   take(): string {
     const undo = this.#undo;
     this.#undo = "";
@@ -172,7 +185,7 @@ export class UndoLog {
   }
 }
 
-/** Makes edits that {@linkcode CountedLists} has found possible. `listOf` gives a list that may be changed. */
+/** Applies edits that {@linkcode CountedLists} has validated. `listOf` returns a writable list. */
 export function makeEdits(
   edits: Uint8Array,
   listOf: (number: number) => ItemList,
@@ -200,24 +213,27 @@ export function makeEdits(
   }
 }
 
-/** The lists of a new long value. */
+/** Builds the lists of a new collection from `edits`. */
 export function listsMadeBy(edits: Uint8Array): Lists {
   const lists: ItemList[] = [];
   makeEdits(edits, (number) => lists[number] ??= new ItemList());
   return lists;
 }
 
-/** Whether edits insert anything. */
+/** Returns whether `edits` inserts any item. */
 export function insertsItems(edits: Uint8Array): boolean {
   const cursor = new EditCursor(edits);
   while (cursor.next()) if (cursor.inserted > 0) return true;
   return false;
 }
 
-/** A piece ends with the item that brings its items to this size. Part of the formats of images and backups. */
+/** Size at which a chunk of items ends. This value is part of the snapshot and backup formats. */
 const PIECE_SIZE_BYTES = 32 * 1024;
 
-/** Pieces of lists: edits that make them anew. They depend on the items alone, not on leaves (RULES 73). */
+/**
+ * Yields chunks of append edits that recreate `lists`. Chunk boundaries depend only on the items,
+ * never on the leaves, which differ between replicas (invariant: canonical-item-chunks).
+ */
 export function* piecesOf(lists: Lists): Generator<Uint8Array<ArrayBuffer>> {
   const items = new BytesWriter();
   const edits = new BytesWriter();

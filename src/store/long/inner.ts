@@ -1,13 +1,13 @@
-// What stands above the leaves of a list (item_list.ts): for each child how many items it has, and the keys that tell it from
-// its neighbours.
+// Inner nodes of the counted B+ tree (`item_list.ts`). Each holds its children, their item counts,
+// and the separator keys ("fences") between them.
 
 import { compareBytes, type Leaf } from "./leaf.ts";
 
 export type Node = Leaf | Inner;
 
-/** Keys that tell neighbours apart, in one piece: a search reads few lines of memory at each level. Never changed. */
+/** Immutable separator keys, packed into one buffer so that a search touches few cache lines. */
 export class Fences {
-  /** Where each begins, and the last one ends. */
+  /** Start offset of each separator, followed by the end offset of the last. */
   readonly offsets: Uint32Array;
   readonly bytes: Uint8Array;
 
@@ -27,20 +27,22 @@ export class Fences {
     );
   }
 
-  /** Negative if fence `i` stands before the key `from[at, end)`. */
+  /**
+   * Compares separator `i` with the key `from[at, end)`. The result is negative if it sorts first.
+   */
   compare(i: number, from: Uint8Array, at: number, end: number): number {
     return compareBytes(this.bytes, this.offsets[i], this.offsets[i + 1], from, at, end);
   }
 }
 
 /**
- * *Invariant:* fence `i` is greater than every key in child `i` and before, and not greater than any after it. All leaves
- * have the same distance from the root.
+ * Inner node. Separator `i` is greater than every key in children 0 to `i`, and less than or equal
+ * to every key in later children. All leaves have the same depth.
  */
 export class Inner {
   readonly moment: number;
   readonly children: Node[];
-  /** Items in each child. */
+  /** Number of items under each child. */
   readonly counts: number[];
   fences: Fences;
 
@@ -56,6 +58,6 @@ export function dropChildren(node: Inner, from: number, count: number): void {
   if (count === 0) return;
   node.children.splice(from, count);
   node.counts.splice(from, count);
-  // Of the two fences around them, the one after them stays: it is the greater one.
+  // Of the two separators around the removed children, the greater one is kept.
   node.fences = new Fences(node.fences.all().toSpliced(Math.max(0, from - 1), count));
 }

@@ -1,6 +1,9 @@
-// A list of items of any length: a counted B+ tree whose leaves are packed bytes. Finds an item by its place and, where
-// keys ascend, by its key; knows nothing of what items mean. Copies share every node that neither side has changed.
-// How items are spread over leaves depends on this process, and nothing that is replicated depends on it.
+// Counted copy-on-write B+ tree of opaque items, with leaves of packed bytes. It finds an item by
+// its index or, if the keys ascend, by its key.
+//
+// Every list and node has a generation, called `moment`. A list modifies only the nodes of its own
+// generation in place, and copies other nodes first (invariant: copy-on-write-generations). The
+// distribution of items over leaves is local to a process, and no replicated state depends on it.
 
 import { copyRange, NO_BYTES } from "../../base/bytes.ts";
 import {
@@ -24,7 +27,7 @@ import { dropChildren, Fences, Inner, type Node } from "./inner.ts";
 
 const CHILDREN_MAX = 64;
 
-/** What a node has become: one node or more, and the fences between them. */
+/** Nodes that replace one node after an insert, and the separators between them. */
 interface Split {
   readonly nodes: readonly Node[];
   readonly fences: readonly Uint8Array[];
@@ -45,39 +48,47 @@ function countOf(node: Node): number {
   return node instanceof Leaf ? node.count : node.counts.reduce((sum, count) => sum + count, 0);
 }
 
-/** The latest moment: nodes made at one belong to the list that has it. */
+/** Most recently issued generation. */
 let moments = 0;
 
-/** A new moment, later than all before. */
+/** Returns a new generation, higher than all earlier generations. */
 export function nextMoment(): number {
   return ++moments;
 }
 
-/** Pages of forks that have ended, to be used again: new ones would cost more than all else that a fork does. */
+/**
+ * Pool of pages from released forks. Allocating pages would otherwise dominate the cost of a fork.
+ */
 const sparePages: Uint8Array[] = [];
 const SPARE_PAGES_MAX = 1024;
 
 const item = new Item();
-/** A leaf's page while it is written anew. */
+/** Scratch copy of a leaf's page during repacking. */
 const scratch = new Uint8Array(LEAF_SIZE_BYTES);
 
-/** Told of a page that a list gives up while copies may have it: when it was made, and its size. */
+/** Callback for a dropped page that clones may still reference, with its generation and size. */
 export type OnShared = (moment: number, sizeBytes: number) => void;
 
 export class ItemList {
   #root: Node;
-  /** Nodes of this moment are written to where they are; others are copied first. */
+  /** Generation of the nodes that this list may modify in place. */
   readonly #moment: number;
   #size = 0;
-  /** The last leaf and the nodes above it, all of this moment, while items are only added there. */
+  /**
+   * Cached path to the last leaf, all of this generation. It is valid while items are only
+   * appended.
+   */
   #tail: { readonly leaf: Leaf; readonly above: readonly Inner[] } | undefined;
   #sizeBytes = 0;
   #itemBytes = 0;
   readonly #onShared: OnShared | undefined;
-  /** Of a fork: the full pages that it has made. */
+  /** Full-size pages that this fork has allocated. Undefined unless the list is a fork. */
   #made: Uint8Array[] | undefined;
 
-  /** An empty list, or a copy of `from`, which must not be written to at its old moment any more. */
+  /**
+   * Creates an empty list, or a copy of `from`. `from` must not be modified while the copy is in
+   * use.
+   */
   constructor(moment: number = nextMoment(), from?: ItemList, onShared?: OnShared) {
     this.#moment = moment;
     this.#onShared = onShared;
@@ -88,19 +99,21 @@ export class ItemList {
     this.#itemBytes = from.#itemBytes;
   }
 
-  /** Since when it writes to its own nodes. */
+  /** Generation of this list. */
   get moment(): number {
     return this.#moment;
   }
 
-  /** A copy to try changes on. This list must not change before `release` has ended the copy. */
+  /**
+   * Returns a copy for speculative changes. This list must not change until the fork is released.
+   */
   fork(): ItemList {
     const fork = new ItemList(nextMoment(), this);
     fork.#made = [];
     return fork;
   }
 
-  /** Ends a fork: nothing of it is looked at any more. */
+  /** Releases a fork and recycles its pages. Items that were read from it become invalid. */
   release(): void {
     for (const page of this.#made ?? []) {
       if (sparePages.length < SPARE_PAGES_MAX) sparePages.push(page);
@@ -114,19 +127,19 @@ export class ItemList {
     return this.#size;
   }
 
-  /** Bytes of the items themselves. Unlike `sizeBytes`, it is equal on all replicas. */
+  /** Total size of the items. Unlike `sizeBytes`, it is equal on all replicas. */
   get itemBytes(): number {
     return this.#itemBytes;
   }
 
-  /** Memory of the leaves, shared ones included. */
+  /** Memory used by the leaves, including shared leaves. */
   get sizeBytes(): number {
     return this.#sizeBytes;
   }
 
   // -------------------------------------------------------------------------------------- searching
 
-  /** Of the last `#seek`: the place within the leaf. */
+  /** Index within the leaf that the last `#seek` returned. */
   #within = 0;
 
   #seek(place: number): Leaf {
@@ -141,15 +154,15 @@ export class ItemList {
     return node;
   }
 
-  /** The item at a place, which must be there. */
+  /** Points `into` at the item with index `place`, which must exist. */
   at(place: number, into: Item = new Item()): Item {
     return point(this.#seek(place), this.#within, into);
   }
 
-  /** Whether the last `find` met the key itself. */
+  /** Whether the last `find` found an exact match. */
   found = false;
 
-  /** How many items have smaller keys than `from[at, end)`. *Contract:* the list's keys ascend. */
+  /** Returns the number of items whose key is less than `from[at, end)`. The keys must ascend. */
   find(from: Uint8Array, at = 0, end: number = from.length): number {
     let node = this.#root;
     let place = 0;
@@ -184,7 +197,7 @@ export class ItemList {
     return place + low;
   }
 
-  /** Calls `see` with items from `place` on, or from there back, until it returns false. */
+  /** Calls `see` for each item starting at `place`, forward or backward, until it returns false. */
   walk(place: number, see: (item: Item, place: number) => boolean, step: 1 | -1 = 1): void {
     const seen = new Item();
     while (place >= 0 && place < this.#size) {
@@ -197,7 +210,7 @@ export class ItemList {
 
   // --------------------------------------------------------------------------------------- changing
 
-  /** Forks use full pages only, again and again. */
+  /** Allocates a page. Forks always take full-size pages, so that the pages can be pooled. */
   #newPage(sizeBytes: number): Uint8Array {
     if (this.#made === undefined) {
       this.#sizeBytes += sizeBytes;
@@ -212,7 +225,7 @@ export class ItemList {
     return new Leaf(this.#moment, this.#newPage(sizeBytes));
   }
 
-  /** The list does not have this leaf any more. */
+  /** Accounts for a leaf that this list no longer references. */
   #giveUp(leaf: Leaf): void {
     this.#sizeBytes -= leaf.bytes.length;
     if (leaf.moment !== this.#moment) this.#onShared?.(leaf.moment, leaf.bytes.length);
@@ -225,12 +238,12 @@ export class ItemList {
     } else for (const child of node.children) this.#giveUpAll(child);
   }
 
-  /** Tells of what copies have, when the whole list goes. */
+  /** Reports the shared pages of a list that is being deleted. */
   drop(): void {
     this.#giveUpAll(this.#root);
   }
 
-  /** The node, or a copy of it that may be written to. */
+  /** Returns the node if this list may modify it, and a private copy otherwise. */
   #own(node: Leaf): Leaf;
   #own(node: Inner): Inner;
   #own(node: Node): Node;
@@ -240,7 +253,7 @@ export class ItemList {
       const { children, counts, fences } = node;
       return new Inner(this.#moment, children.slice(), counts.slice(), fences);
     }
-    // A long item is never written to.
+    // A leaf that holds one oversized item is immutable, so it needs no copy.
     if (node.isWhole) return node;
     const copy = this.#newLeaf(node.bytes.length);
     copy.bytes.set(node.bytes);
@@ -251,14 +264,16 @@ export class ItemList {
     return copy;
   }
 
-  /** Puts the item `from[at, end)` in the place of another one. */
+  /** Replaces the item at index `place` with the item `from[at, end)`. */
   replace(place: number, from: Uint8Array, at = 0, end: number = from.length): void {
     if (this.#overwrite(place, from, at, end)) return;
     this.remove(place);
     this.insert(place, from, at, end);
   }
 
-  /** Replaces the value of an item where it stands; false if key or length differ. */
+  /**
+   * Overwrites an item in place. Returns false if the key or length differs, or it is oversized.
+   */
   #overwrite(place: number, from: Uint8Array, at: number, end: number): boolean {
     const old = point(this.#seek(place), this.#within, item);
     const offset = old.at;
@@ -277,7 +292,7 @@ export class ItemList {
     return true;
   }
 
-  /** Puts the item `from[at, end)` at a place, 0 to `size`; those from there on move up. */
+  /** Inserts the item `from[at, end)` at index `place`, which ranges from 0 to `size`. */
   insert(place: number, from: Uint8Array, at = 0, end: number = from.length): void {
     const isLast = place === this.#size++;
     this.#itemBytes += end - at;
@@ -286,7 +301,7 @@ export class ItemList {
       for (const { counts } of tail.above) counts[counts.length - 1]++;
       return;
     }
-    // At the end nothing has to be counted.
+    // An append follows the rightmost path and needs no counts.
     if (isLast) place = Infinity;
     const split = this.#insertInto(this.#root = this.#own(this.#root), place, from, at, end);
     if (split !== undefined) {
@@ -305,7 +320,10 @@ export class ItemList {
     return { leaf: node, above };
   }
 
-  /** `node` may be written to. Returns what it has become, if that is not just itself. */
+  /**
+   * Inserts below the writable `node`. Returns the nodes that replace it, if it was split or
+   * replaced.
+   */
   #insertInto(
     node: Node,
     place: number,
@@ -321,7 +339,7 @@ export class ItemList {
     let i = place === Infinity ? last : 0;
     while (i < last && place > counts[i]) place -= counts[i++];
     if (i < last && place === counts[i]) {
-      // Between two children: the fence says whose it is.
+      // The index is on the boundary between two children, so the separator selects the child.
       const keyAt = at + (from[at] < 255 ? 1 : 5);
       if (fences.compare(i, from, keyAt, keyAt + keyLengthAt(from, at)) <= 0) {
         i++;
@@ -341,7 +359,7 @@ export class ItemList {
       node.fences = new Fences(all);
       return undefined;
     }
-    // What grows at an end fills its nodes.
+    // A split at either end is uneven, so that sequential inserts leave full nodes behind.
     const half = i === last ? CHILDREN_MAX - 1 : i === 0 ? 3 : children.length >>> 1;
     node.fences = new Fences(all.slice(0, half - 1));
     const upper = new Fences(all.slice(half));
@@ -365,13 +383,13 @@ export class ItemList {
       else this.#insertIntoLeaf(upper, place - half, from, at, end);
       return splitOf([leaf, upper]);
     }
-    // A leaf of its own. So what grows at an end fills its leaves.
+    // The item starts a new leaf, so that sequential inserts leave full leaves behind.
     let own: Leaf;
     if (isLong) {
       own = new Leaf(this.#moment, from.slice(at, end), true);
       this.#sizeBytes += end - at;
     } else {
-      // What is long already will fill it.
+      // A list that is already large will probably fill a full-size leaf.
       const isSmall = this.#sizeBytes < 16 * LEAF_SIZE_BYTES;
       own = this.#newLeaf(isSmall ? LEAF_SIZE_BYTES_MIN : LEAF_SIZE_BYTES);
       this.#put(own, 0, from, at, end);
@@ -386,7 +404,7 @@ export class ItemList {
     return splitOf([leaf, own, upper]);
   }
 
-  /** Puts an item among those of a leaf; false if it has no room for it. */
+  /** Inserts an item into a leaf. Returns false if it does not fit. */
   #put(leaf: Leaf, place: number, from: Uint8Array, at: number, end: number): boolean {
     const length = end - at;
     if (length > PACKED_ITEM_SIZE_BYTES_MAX || leaf.isWhole) return false;
@@ -403,12 +421,15 @@ export class ItemList {
     return true;
   }
 
-  /** Whether a packed leaf has `needed` bytes in one piece; it closes its gaps for that, or grows. */
+  /**
+   * Ensures `needed` contiguous bytes in a packed leaf by repacking or growing it, or returns
+   * false.
+   */
   #makeRoom(leaf: Leaf, needed: number): boolean {
     const tableBytes = 2 * leaf.count;
     if (leaf.low - tableBytes >= needed) return true;
     let size = leaf.bytes.length;
-    // Gaps that are closed for a few bytes would have to be closed again at once.
+    // The leaf keeps 1/32 of its size free. Otherwise the next insert would repack it again.
     while (leaf.liveBytes + tableBytes + needed > size - (size >>> 5)) {
       if (size === LEAF_SIZE_BYTES) return false;
       size += Math.min(size, LEAF_STEP_BYTES);
@@ -417,7 +438,7 @@ export class ItemList {
     return true;
   }
 
-  /** Leaves the first `count` items in a leaf, without gaps. */
+  /** Repacks the first `count` items of a leaf, without gaps, into a page of `sizeBytes`. */
   #pack(leaf: Leaf, count: number, sizeBytes: number): void {
     let page = leaf.bytes;
     if (page.length === sizeBytes) {
@@ -432,7 +453,7 @@ export class ItemList {
     append(leaf, page, 0, count);
   }
 
-  /** Moves the items from `place` on to a new leaf. */
+  /** Moves the items starting at index `place` to a new leaf. */
   #splitOff(leaf: Leaf, place: number): Leaf {
     const { count, liveBytes } = leaf;
     let keptBytes = 0;
@@ -446,7 +467,7 @@ export class ItemList {
     return upper;
   }
 
-  /** Takes out `count` items, which must be there, from `place` on. */
+  /** Removes `count` items starting at index `place`. All of them must exist. */
   remove(place: number, count = 1): void {
     if (count === 0) return;
     this.#tail = undefined;
@@ -462,7 +483,7 @@ export class ItemList {
     this.#size -= count;
   }
 
-  /** `node` may be written to, and keeps an item at least. */
+  /** Removes items below the writable `node`, which must keep at least one item. */
   #removeFrom(node: Node, place: number, count: number): void {
     if (node instanceof Leaf) {
       const { bytes } = node;
@@ -502,7 +523,7 @@ export class ItemList {
     }
   }
 
-  /** Puts child `i` and the one before it together if both are small. */
+  /** Merges child `i` into its left sibling if together they fill at most half a node. */
   #join(node: Inner, i: number): void {
     const { children, counts } = node;
     const [a, b] = [children[i - 1], children[i]];

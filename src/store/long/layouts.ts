@@ -1,13 +1,15 @@
-// What the lists of long values hold, by content type, and the documents that show their items: those of short values
-// (redis/structures/structure.ts). A page of a long value is such a document, too, with some of the items.
+// Maps each Redis collection type to item lists, and converts between those lists and JSON.
 //
-//   hash         0: field -> value
-//   set          0: member
-//   list         0: value, without a key
-//   sorted set   0: score, member     1: member -> score
-//   stream       see stream_layout.ts
+// The JSON is the same as for an inline collection (`redis/structures/structure.ts`). A page of a
+// large collection is such a JSON value with a subset of the items.
 //
-// A score is 8 bytes (NewItem.score).
+//   hash         list 0: field -> value
+//   set          list 0: member
+//   list         list 0: value, without a key
+//   sorted set   list 0: score, member     list 1: member -> score
+//   stream       see `stream_layout.ts`
+//
+// A score takes 8 bytes (`NewItem.score`).
 
 import { bytesFromLatin1, latin1FromRange } from "../../base/bytes.ts";
 import { listOf, membersOf, parseByteJson, textOf, writeByteJson } from "../../base/byte_json.ts";
@@ -31,7 +33,7 @@ function scoreIn(bytes: string): number {
   return scoreAt(scratch.bytes, scratch.keyAt);
 }
 
-/** A score in a document. */
+/** Formats a score as a JSON number. Infinities become ±1e999. */
 export function scoreText(score: number): string {
   if (Number.isFinite(score)) return Object.is(score, -0) ? "-0" : String(score);
   return score > 0 ? "1e999" : "-1e999";
@@ -97,18 +99,20 @@ const LAYOUTS: ReadonlyMap<ContentType, Layout> = new Map([
 
 export interface ItemsBounds {
   readonly itemsMax: number;
-  /** Of keys and values, about. */
+  /** Approximate limit on the size of keys and values. */
   readonly sizeBytesMax: number;
 }
 
 export interface ItemsPage {
-  /** One character per byte. */
+  /** JSON value with the page's items, as a latin1 string. */
   readonly document: string;
-  /** Undefined: there are no more items. */
+  /** Position at which the next page starts, or undefined after the last page. */
   readonly next: ItemsPosition | undefined;
 }
 
-/** Whether the items of such long values have keys of their own: else their places change with others. */
+/**
+ * Returns whether items of this type have keys. Other items have only an index, which can shift.
+ */
 export function hasKeyedItems(contentType: ContentType): boolean {
   return LAYOUTS.get(contentType)?.hasKeys ?? false;
 }
@@ -119,7 +123,9 @@ function placeAfter(list: ItemList, { hasKeys }: Layout, { key, place }: ItemsPo
   return list.found ? found + 1 : found;
 }
 
-/** The items after a position, or from the first on, as far as the bounds allow. Undefined for an unknown type. */
+/**
+ * Returns the page after `after`, or the first page. Returns undefined for an unknown content type.
+ */
 export function itemsAfter(
   contentType: ContentType,
   lists: Lists,
@@ -157,12 +163,12 @@ export function itemsAfter(
   return { document, next: isFull ? last : undefined };
 }
 
-/** The shortest text of an item: two quotes and a comma. */
+/** Minimum size of an item in JSON: two quotes and a comma. */
 const ITEM_TEXT_BYTES_MIN = 3;
-/** The most by which items may exceed their document: a stream repeats group names in its items. */
+/** Maximum ratio of item bytes to JSON bytes. A stream repeats group names in its items. */
 const ITEM_BYTES_RATIO_MAX = 4;
 
-/** Tells in constant time whether the document can fit. All replicas give the same answer. */
+/** Returns in constant time whether the JSON might fit. The result is equal on all replicas. */
 export function mayFitDocument(
   contentType: ContentType,
   lists: Lists,
@@ -176,7 +182,7 @@ export function mayFitDocument(
   return leastBytes <= sizeBytesMax && pagedBytes <= ITEM_BYTES_RATIO_MAX * sizeBytesMax;
 }
 
-/** Returns the work of writing all items as a document, in bytes. */
+/** Returns the work of rendering all items as JSON, in bytes. */
 export function measureDocumentWork(lists: Lists): number {
   return lists.reduce(
     (sum, list) => sum + (list ? list.itemBytes + list.size * DOCUMENT_ITEM_WORK_BYTES : 0),
@@ -184,7 +190,7 @@ export function measureDocumentWork(lists: Lists): number {
   );
 }
 
-/** All items as one document; undefined if it would be too long, or the type is not known. */
+/** Renders all items as JSON. Returns undefined if the JSON is too large or the type is unknown. */
 export function documentOf(
   contentType: ContentType,
   lists: Lists,
@@ -198,15 +204,16 @@ export function documentOf(
 
 // --------------------------------------------------------------------------------------------- writing
 
-/** Edits that add the items of a document. */
+/** Edits that add the items of a JSON value. */
 export interface DocumentEdits {
   readonly edits: Uint8Array<ArrayBuffer>;
   readonly itemCount: number;
 }
 
 /**
- * What a document adds to a long value, which `isNew` if it has nothing else. Sorted, and without doubles (RULES 75).
- * Undefined if the document is none of this type.
+ * Converts a JSON value into edits that add its items to a collection, which is empty if `isNew`.
+ * Keyed items are sorted and deduplicated (invariant: items-from-parser). Returns undefined if the
+ * JSON is not valid for the content type.
  */
 export function editsOfDocument(
   contentType: ContentType,
@@ -236,7 +243,7 @@ export function editsOfDocument(
   return { edits: writer.take(), itemCount };
 }
 
-/** Of doubles the last one counts, as in JSON. */
+/** Sorts pairs by key. For duplicate keys the last pair wins, as in `JSON.parse`. */
 function ascending(pairs: readonly Pair[]): Pair[] {
   return [...new Map(pairs)].sort(([a], [b]) => a < b ? -1 : 1);
 }

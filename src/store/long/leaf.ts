@@ -1,30 +1,30 @@
-// Items, and the pages that hold them.
+// Leaves of the counted B+ tree (`item_list.ts`), which are slotted pages of items.
 //
 //   item   key length u8, or 255 and u32 | key | value
 //
-// A leaf is a page: from its front a table of offsets in the order of the items, u16 each; from its back the items in the
-// order in which they came, each after its length u16. A long item has a leaf of its own.
+// A table of u16 offsets in list order grows from the front of the page. The items grow from the
+// back in insertion order, each after its u16 length. An oversized item has a dedicated leaf.
 
 import { copyRange, NO_BYTES } from "../../base/bytes.ts";
 
 export const LEAF_SIZE_BYTES = 8192;
 export const LEAF_SIZE_BYTES_MIN = 256;
-/** Leaves grow by so much, so that halves of a full one waste little; short ones double. */
+/** Increment by which a page grows, so that split halves waste little. Smaller pages double. */
 export const LEAF_STEP_BYTES = 1024;
-/** *Invariant:* a leaf that is split in the middle has room for one more of these in each half. */
+/** Maximum size of a packed item. After a split in the middle, such an item fits in either half. */
 export const PACKED_ITEM_SIZE_BYTES_MAX = 1024;
-/** An item's offset and length. */
+/** Size of an item's offset and length fields. */
 export const ITEM_OVERHEAD_BYTES = 4;
 
-/** Items in packed form, or a single long one: then the bytes are the item. */
+/** A page of packed items or, if `isWhole`, a single oversized item that fills `bytes`. */
 export class Leaf {
   readonly moment: number;
   readonly isWhole: boolean;
   bytes: Uint8Array;
   count = 0;
-  /** Where the newest item begins. */
+  /** Offset of the most recently inserted item, where the free space ends. */
   low: number;
-  /** Bytes of the items that the table names, and of their lengths. */
+  /** Size of the items in the offset table, including their length fields. */
   liveBytes = 0;
 
   constructor(moment: number, bytes: Uint8Array, isWhole = false) {
@@ -36,10 +36,10 @@ export class Leaf {
   }
 }
 
-/** An item where it stands. Good until its list changes, or the fork that it is from ends. */
+/** Reference to a stored item. It is valid until its list changes or its fork is released. */
 export class Item {
   bytes: Uint8Array = NO_BYTES;
-  /** Where the item begins and ends. */
+  /** Start and end offsets of the item. */
   at = 0;
   end = 0;
 
@@ -47,7 +47,7 @@ export class Item {
     return this.at + (this.bytes[this.at] < 255 ? 1 : 5);
   }
 
-  /** Where the key ends. */
+  /** Offset of the value, which directly follows the key. */
   get valueAt(): number {
     return this.keyAt + keyLengthAt(this.bytes, this.at);
   }
@@ -89,7 +89,9 @@ export function point({ bytes, isWhole }: Leaf, i: number, into: Item): Item {
 
 const item = new Item();
 
-/** Of a leaf that is made by a split, and will soon have more. */
+/**
+ * Returns the page size for a leaf with `bytes` of content after a split, with some space to grow.
+ */
 export function pageSizeFor(bytes: number): number {
   return Math.min(LEAF_SIZE_BYTES, Math.ceil(bytes / LEAF_STEP_BYTES + 0.1) * LEAF_STEP_BYTES);
 }
@@ -99,7 +101,7 @@ export function setOffset(bytes: Uint8Array, i: number, at: number): void {
   bytes[2 * i + 1] = at;
 }
 
-/** As much of the second item's key as tells it from the first one's. */
+/** Returns the shortest prefix of the key of `first` that separates it from the key of `last`. */
 export function fenceBetween(last: Item, first: Item): Uint8Array {
   const [a, b] = [last.keyAt, first.keyAt];
   const end = Math.min(last.valueAt - a, first.valueAt - b);
@@ -108,7 +110,7 @@ export function fenceBetween(last: Item, first: Item): Uint8Array {
   return first.bytes.slice(b, Math.min(first.valueAt, b + shared + 1));
 }
 
-/** Adds the items [from, to) of a page at the end of a leaf, which has room for them. */
+/** Appends the items [from, to) of `page` to a leaf, which must have space for them. */
 export function append(leaf: Leaf, page: Uint8Array, from: number, to: number): void {
   const { bytes } = leaf;
   for (let i = from; i < to; i++) {
@@ -121,7 +123,7 @@ export function append(leaf: Leaf, page: Uint8Array, from: number, to: number): 
   }
 }
 
-/** How many first items take half of a leaf's bytes: one at least, and not all. */
+/** Returns the index that splits a leaf's bytes in half, with at least one item on each side. */
 export function halfOf(leaf: Leaf): number {
   let bytes = 0;
   let i = 0;

@@ -1,5 +1,8 @@
-// The lists of a partition's long values, by key. Owns who may write to them: a copy of all costs microseconds, and later
-// changes of either side do not touch the other (RULES 72). What holds their keys together with their records is records.ts.
+// Table of a partition's large collections, which maps each key to its item lists.
+//
+// Cloning the table takes microseconds. It starts a new generation, and older lists are copied on
+// their next write (invariant: copy-on-write-generations). `records/records.ts` keeps this table
+// consistent with the records.
 
 import { assert } from "../../base/assert.ts";
 import { newTree, type Tree } from "../tree.ts";
@@ -7,43 +10,43 @@ import type { Key } from "../types.ts";
 import { type Lists, makeEdits, UndoLog } from "./edits.ts";
 import { ItemList, nextMoment, type OnShared } from "./item_list.ts";
 
-/** What a long value takes beside its lists' leaves: objects, and its place in the tree. */
+/** Estimated memory of a collection apart from its leaves: its objects and its tree entry. */
 const LONG_VALUE_OVERHEAD_BYTES = 512;
 
-/** *Invariant:* once a copy was made, neither side changes the lists that both have. */
+/** Lists of one collection. They are immutable once they are shared with a clone. */
 interface LongValue {
   readonly moment: number;
   readonly lists: (ItemList | undefined)[];
 }
 
-/** A copy that is in use. */
+/** Bookkeeping for a clone that is in use. */
 interface CopyMark {
-  /** It has the pages that were made until then. */
+  /** Generation of the clone. It references pages up to this generation. */
   readonly moment: number;
-  /** Pages that it alone still has. */
+  /** Size of the pages that only the clone still references. */
   outlivedBytes: number;
 }
 
-/** Keeps earlier versions of long values (past_versions.ts). */
+/** Observer that retains earlier versions of collections (`past_versions.ts`). */
 export interface VersionKeeper {
-  /** Whether the key's next edit has to be reported. */
+  /** Returns whether the key's next edit must be reported. */
   tracks(key: Key): boolean;
-  /** Called after an edit of a tracked key, with the edits that undo it. */
+  /** Receives the undo edits after an edit of a tracked key. */
   onEdited(key: Key, undo: string): void;
-  /** Called before the key loses its lists. */
+  /** Runs before the key's lists are deleted or moved. */
   beforeEnd(key: Key): void;
 }
 
 const undoLog = new UndoLog();
 
 export class LongValues {
-  /** A clone has none. */
+  /** Observer of edits. Clones do not inherit it. */
   keeper: VersionKeeper | undefined;
   #values: Tree<LongValue> = newTree();
   #moment = nextMoment();
   #sizeBytes = 0;
   readonly #copies = new Set<CopyMark>();
-  /** Of a copy: how to end it. */
+  /** Registration of this clone with its origin. Undefined unless the table is a clone. */
   #origin: { readonly copies: Set<CopyMark>; readonly mark: CopyMark } | undefined;
   readonly #onShared: OnShared = (moment, sizeBytes) => {
     for (const copy of this.#copies) if (moment <= copy.moment) copy.outlivedBytes += sizeBytes;
@@ -60,12 +63,12 @@ export class LongValues {
     return copy;
   }
 
-  /** Ends a copy. */
+  /** Unregisters a clone from its origin. */
   release(): void {
     this.#origin?.copies.delete(this.#origin.mark);
   }
 
-  /** Of a copy: memory that is there for it alone. */
+  /** Memory that only this clone retains, or 0 if the table is not a clone. */
   get outlivedBytes(): number {
     return this.#origin?.mark.outlivedBytes ?? 0;
   }
@@ -78,12 +81,12 @@ export class LongValues {
     return this.#sizeBytes;
   }
 
-  /** Undefined: the key has no long value. *Contract:* whoever looks at the lists does not change them. */
+  /** Returns the lists of the key's collection, if it has one. The caller must not modify them. */
   get(key: Key): Lists | undefined {
     return this.#values.get(key)?.lists;
   }
 
-  /** In the order of the keys. */
+  /** Yields all collections in key order. */
   *all(): Generator<readonly [Key, Lists]> {
     for (const [key, { lists }] of this.#values.entries()) yield [key, lists];
   }
@@ -92,14 +95,14 @@ export class LongValues {
     this.#sizeBytes += sign * (LONG_VALUE_OVERHEAD_BYTES + listsSizeBytes(lists));
   }
 
-  /** The key's long value, to be changed. */
+  /** Returns the key's collection for writing, copying it first if it is shared. */
   #own(key: Key): LongValue {
     const value = this.#values.get(key);
     assert(value !== undefined, "the lists of a long value are there");
     return value.moment >= this.#moment ? value : this.#replace(key, value, this.#moment);
   }
 
-  /** Replaces the key's lists with copy-on-write copies that own only the nodes of `moment`. */
+  /** Replaces the key's lists with copy-on-write copies of generation `moment`. */
   #replace(key: Key, { lists }: LongValue, moment: number): LongValue {
     const own: LongValue = {
       moment,
@@ -109,7 +112,7 @@ export class LongValues {
     return own;
   }
 
-  /** Returns the key's lists as they are now. Later edits leave them unchanged. */
+  /** Returns an immutable view of the key's current lists. */
   freeze(key: Key): Lists {
     const value = this.#values.get(key);
     assert(value !== undefined, "the lists of a long value are there");
@@ -117,7 +120,7 @@ export class LongValues {
     return value.lists;
   }
 
-  /** Gives the key a long value without items, in place of one that it may have. */
+  /** Creates an empty collection at `key`, replacing any existing collection. */
   begin(key: Key): void {
     this.delete(key);
     const value = { moment: this.#moment, lists: [] };
@@ -125,7 +128,7 @@ export class LongValues {
     this.#count(value.lists, 1);
   }
 
-  /** Makes edits that are known to be possible. */
+  /** Applies edits that have already been validated. */
   edit(key: Key, edits: Uint8Array): void {
     const { lists, moment } = this.#own(key);
     this.#count(lists, -1);
@@ -139,7 +142,7 @@ export class LongValues {
     if (undo !== undefined) this.keeper?.onEdited(key, undo.take());
   }
 
-  /** A long value goes to another key, in place of one that this may have. */
+  /** Moves a collection to the key `to`, replacing any collection there. */
   move(from: Key, to: Key): void {
     this.delete(to);
     this.keeper?.beforeEnd(from);
@@ -149,7 +152,7 @@ export class LongValues {
     this.#values.set(to, value);
   }
 
-  /** Does nothing if the key has no long value. */
+  /** Deletes the key's collection, if it has one. */
   delete(key: Key): void {
     if (!this.#values.has(key)) return;
     this.keeper?.beforeEnd(key);

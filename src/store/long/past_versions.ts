@@ -1,9 +1,10 @@
-// Recent versions of long values, so that a watch event can show the value as of its own change.
+// Undo log of recent large collection versions, so that a watch event can include the value as of
+// its own change.
 //
-// The watch history records only the edits of a long value. This cache is an undo log: a version is
-// rebuilt by undoing later edits on a fork of the current lists. A run of undo steps ends in a
-// copy-on-write checkpoint when it gets long or the value goes away. The cache is local to a
-// replica. It is not in images or state hashes, and nothing replicated depends on it.
+// The watch history records only a collection's edits. A version is rebuilt by undoing later edits
+// on a fork of the current lists. A run of undo steps ends in a copy-on-write checkpoint when it
+// gets long or the collection is removed. The cache is local to a replica. It is not in snapshots
+// or state hashes, and no replicated state depends on it.
 
 import { bytesFromLatin1 } from "../../base/bytes.ts";
 import {
@@ -21,11 +22,11 @@ import type { Lists } from "./edits.ts";
 import { mayFitDocument } from "./layouts.ts";
 import { listsSizeBytes, type VersionKeeper } from "./long_values.ts";
 
-/** The share of the cache after which a run ends, so that eviction stays gradual. */
+/** Size at which a run ends, so that eviction stays gradual. */
 const RUN_STEPS_BYTES_MAX = PAST_VERSIONS_BYTES_MAX / 8;
 
 interface Step extends WatchPosition {
-  /** The edits that turn the next version back into this one; empty if the items are the same. */
+  /** Edits that turn the next version back into this version. Empty if the items are equal. */
   undo: string;
 }
 
@@ -33,9 +34,9 @@ interface Run {
   readonly key: Key;
   /** Consecutive changes of the key. */
   readonly steps: Step[];
-  /** The lists that the undo steps start from; undefined while those are the key's current lists. */
+  /** Lists that the undo steps start from, or undefined while those are the key's current lists. */
   checkpoint: Lists | undefined;
-  /** The memory of the steps, plus an upper bound of what the checkpoint keeps alive. */
+  /** Memory of the steps, plus an upper bound on the memory that the checkpoint retains. */
   sizeBytes: number;
 }
 
@@ -45,7 +46,7 @@ export class PastVersions implements VersionKeeper {
   readonly #byKey = new Map<Key, Run[]>();
   /** All runs, ordered by their last step. */
   readonly #runs = new Set<Run>();
-  /** A lower bound of the revision of the first run's last step. */
+  /** Lower bound on the revision of the first run's last step. */
   #oldestRevision = Infinity;
   #sizeBytes = 0;
 
@@ -89,8 +90,8 @@ export class PastVersions implements VersionKeeper {
   }
 
   /**
-   * Records the change at `place` if it leaves a long value that may fit `sizeBytesMax`. Call it
-   * after every change.
+   * Records the change at the address `place` if it leaves a collection whose JSON may fit in
+   * `sizeBytesMax`. Call it after every change.
    */
   record(place: Place, subIndex: number, sizeBytesMax: number): void {
     if (this.#records.longCount > 0) this.#addStep(place, subIndex, sizeBytesMax);
@@ -135,7 +136,7 @@ export class PastVersions implements VersionKeeper {
     }
   }
 
-  /** Evicts the runs that end before `revision`: the history has dropped their events. */
+  /** Evicts the runs that end before `revision`, whose events the history has dropped. */
   evictBefore(revision: number): void {
     if (revision <= this.#oldestRevision) return;
     for (const run of this.#runs) {
@@ -146,7 +147,7 @@ export class PastVersions implements VersionKeeper {
     this.#oldestRevision = Infinity;
   }
 
-  /** Evicts `run`, which is the oldest of its key. */
+  /** Evicts `run`, which must be the oldest run of its key. */
   #evict(run: Run): void {
     this.#runs.delete(run);
     this.#sizeBytes -= run.sizeBytes;
@@ -155,7 +156,7 @@ export class PastVersions implements VersionKeeper {
     if (runs.length === 0) this.#byKey.delete(run.key);
   }
 
-  /** Returns the version that the change of `key` at `position` left, if it is still kept. */
+  /** Returns the version of `key` after its change at the given position, if it is still cached. */
   find(key: Key, { revision, subIndex }: WatchPosition): LongVersion | undefined {
     const runs = this.#byKey.get(key) ?? [];
     const run = runs.findLast(({ steps: [first] }) =>

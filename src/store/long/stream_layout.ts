@@ -1,32 +1,37 @@
-// What the lists of a long stream hold, and its document, which is that of short ones (redis/structures/stream_document.ts).
+// Maps a Redis stream to item lists, and converts between those lists and the JSON of an inline
+// stream (`redis/structures/stream_document.ts`).
 //
-//   0   id -> texts: field, value, field, value …
-//   1   nothing -> last id | deleted id | added f64
-//       group -> last id | read f64, -1: not known
-//       group, name of a consumer -> seen f64, ms
-//   2   group, id -> delivered f64, ms | deliveries f64 | name of a consumer
-//   3   group, consumer, id: the same entries that wait for their acknowledgement
+//   list 0  entries   ID -> strings: field, value, field, value …
+//   list 1  metadata  empty key -> last ID | deleted ID | entries added f64
+//                     group -> last ID | entries read f64 (-1: unknown)
+//                     group, zero byte, consumer name -> last seen f64, ms
+//   list 2  pending   group, ID -> delivery time f64, ms | delivery count f64 | consumer name
+//   list 3  pending entries by consumer: group, consumer, ID
 //
-// An id is 16 bytes: two unsigned 64-bit numbers. A text is its length, 7 bits a byte, and its bytes; so are groups and, in
-// list 3, consumers. What list 3 holds follows from list 2, so pages go without it.
+// An ID is two unsigned 64-bit integers. Strings, groups, and the consumers in list 3 have a varint
+// length prefix. List 3 is derived from list 2, so pages omit it.
 
 import { latin1FromRange } from "../../base/bytes.ts";
 import { listOf, membersOf, type Quote } from "../../base/byte_json.ts";
 
-/** Key and value, one character per byte. */
+/** Key and value of an item, as latin1 strings. */
 export type Pair = readonly [key: string, value: string];
 
-/** How the items of one content type look in documents. */
+/** Conversion between the item lists and the JSON of one content type. */
 export interface Layout {
-  /** The lists that pages go through, in this order. What the others hold follows from these. */
+  /** Lists that pagination visits, in order. The other lists are derived from them. */
   readonly paged: readonly number[];
-  /** Whether keys are what its items are found by. */
+  /** Whether items are addressed by key instead of by index. */
   readonly hasKeys: boolean;
-  /** The most by which an item of list 0 can be longer than its text in a document. */
+  /** Maximum amount by which an item of list 0 can exceed its size in JSON. */
   readonly slackBytes: number;
-  /** A document of the items given, by list; a list is missing if the page has none of its items. */
+  /**
+   * Renders items, grouped by list, as JSON. A list is missing if the page has none of its items.
+   */
   write(pairs: readonly (readonly Pair[] | undefined)[], quote: Quote): string;
-  /** The items of a parsed document, by list, in any order. Throws TypeError if it has another form. */
+  /**
+   * Extracts the unsorted items of each list from parsed JSON. Throws `TypeError` if it is invalid.
+   */
   read(document: unknown, bytesOf: Quote): Pair[][];
 }
 
@@ -37,7 +42,9 @@ const ID_SIZE_BYTES = 2 * NUMBER_SIZE_BYTES;
 const words = new DataView(new ArrayBuffer(ID_SIZE_BYTES));
 const wordBytes = new Uint8Array(words.buffer);
 
-/** `MILLISECONDS-SEQUENCE` as bytes that stand in the order of the ids. Throws TypeError if it is no id. */
+/**
+ * Encodes `MILLISECONDS-SEQUENCE` as bytes that sort in ID order. Throws `TypeError` if invalid.
+ */
 export function bytesOfId(id: unknown): string {
   if (typeof id !== "string" || !ID.test(id)) throw new TypeError("no id");
   id.split("-").forEach((digits, i) => {
@@ -53,7 +60,7 @@ export function bytesOfNumber(number: number): string {
   return latin1FromRange(wordBytes, 0, NUMBER_SIZE_BYTES);
 }
 
-/** A text with its length before it. */
+/** Prefixes a latin1 string with its length as a varint. */
 export function sizedText(text: string): string {
   let head = "";
   let length = text.length;
@@ -61,7 +68,7 @@ export function sizedText(text: string): string {
   return head + String.fromCharCode(length) + text;
 }
 
-/** Reads what stands in keys and values, one after the other. */
+/** Sequential reader for the fields of a stream item's key or value. */
 export class StreamItemReader {
   readonly #bytes: string;
   #at = 0;
@@ -110,7 +117,7 @@ export class StreamItemReader {
 
 // --------------------------------------------------------------------------------------------- writing
 
-/** What a page says of a consumer, ready for its document. */
+/** JSON fragments of one consumer on a page. */
 interface ShownConsumer {
   seen?: string;
   readonly pending: string[];

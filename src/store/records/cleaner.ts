@@ -1,25 +1,27 @@
-// Takes back the room of replaced and removed records: moves what is left on a page elsewhere, a few records at
-// a time, until nothing needs the page. Depends on the layout of this process, and changes nothing else.
+// Incremental compaction of the record heap, like the cleaner of a log-structured file system.
+//
+// It moves the live records off the page with the most garbage, a few at a time, until the page can
+// be freed. Compaction is local to a process and invisible in the replicated state.
 
 import { copyRange } from "../../base/bytes.ts";
 import type { RecordHeap } from "./record_heap.ts";
 import type { RecordPage } from "./record_page.ts";
 import type { SharedWords } from "../entries/shared_words.ts";
 
-/** Cleaning begins when this part of what the records take is wasted, */
+/** Ratio of garbage to live bytes above which compaction starts. */
 const WASTE_RATIO = 0.2;
-/** or this much, if that is more: small partitions may be wasteful. */
+/** Amount of garbage that is always tolerated, so that small partitions are not compacted. */
 const WASTE_BYTES_MIN = 256 * 1024;
-/** The same while memory is short. */
+/** Garbage ratio for `tidy`, which runs under memory pressure or while the partition is idle. */
 const WASTE_RATIO_SHORT = 0.03;
-/** Bytes looked at for each byte written: a page that is emptied for its waste may be two thirds full. */
+/** Bytes scanned per byte written. A page that is being compacted may still be two thirds live. */
 const PACE = 5;
 
 export class Cleaner {
   readonly #heap: RecordHeap;
-  /** Slot -> place. */
+  /** Record address of each slot. */
   readonly #places: SharedWords;
-  /** The page that is being emptied, its number, and how far it was looked through. */
+  /** Page that is being compacted. `#number` is its page number and `#at` the scan offset. */
   #from: RecordPage | undefined;
   #number = 0;
   #at = 0;
@@ -30,7 +32,7 @@ export class Cleaner {
     this.#places = places;
   }
 
-  /** Does what is due after `writtenBytes` were written. */
+  /** Performs compaction work in proportion to `writtenBytes`. */
   work(writtenBytes: number): void {
     let left = writtenBytes * PACE;
     while (left > 0) {
@@ -40,8 +42,8 @@ export class Cleaner {
   }
 
   /**
-   * Takes back small waste, too, without anything being written: looks at `sizeBytes` at most. False when no more is to
-   * be had.
+   * Compacts with a lower garbage threshold, independently of writes, and scans about `sizeBytes`.
+   * Returns false when nothing is left to reclaim.
    */
   tidy(sizeBytes: number): boolean {
     let left = sizeBytes;
@@ -52,7 +54,9 @@ export class Cleaner {
     return true;
   }
 
-  /** Looks for a page to empty, once for every page that was begun. */
+  /**
+   * Selects a page to compact. After a failed search it waits until the heap has opened a new page.
+   */
   #begin(): boolean {
     return this.#pagesSeen !== this.#heap.pagesBegun && this.#find(WASTE_RATIO);
   }
@@ -70,11 +74,11 @@ export class Cleaner {
     return true;
   }
 
-  /** Looks at one record, and moves it if the table names it; returns its size. */
+  /** Scans one record and relocates it if it is live. Returns its size. */
   #step(from: RecordPage): number {
     const heap = this.#heap;
     const at = this.#at;
-    // The heap lets the page go with its last record, and may give its number to another.
+    // The heap frees the page when its last record is moved, and may reuse the page number.
     if (heap.pageNumbered(this.#number) !== from || at >= from.used) {
       this.#from = undefined;
       return 0;

@@ -1,32 +1,35 @@
-// A key as bytes where they stand: in an entry, in a page, or copied from a string. What tables are asked for, and
-// what they are compared with. Makes nothing for a key: one object is pointed at key after key.
+// Reusable view of a key's bytes in a log entry, a page or a scratch buffer. The indexes hash and
+// compare keys through it, so a lookup allocates nothing.
 
 import { latin1FromRange, writeLatin1 } from "../../base/bytes.ts";
 import type { RecordPage } from "./record_page.ts";
 import type { Key } from "../types.ts";
 
-/** Reused from look-up to look-up. */
+/** Mutable key view, which is repointed for each lookup. */
 export class KeyProbe {
   #own = new Uint8Array(64);
   bytes: Uint8Array = this.#own;
   at = 0;
   length = 0;
 
-  /** Looks for the key that stands in `bytes`, which must not change meanwhile. */
+  /** Points the view at a key in `bytes`, which must not change while the view is in use. */
   take(bytes: Uint8Array, at: number, length: number): void {
     this.bytes = bytes;
     this.at = at;
     this.length = length;
   }
 
-  /** The same for a string of one character per byte. */
+  /** Points the view at a copy of a latin1 string. */
   takeKey(key: Key): void {
     if (key.length > this.#own.length) this.#own = new Uint8Array(key.length * 2);
     writeLatin1(this.#own, 0, key);
     this.take(this.#own, 0, key.length);
   }
 
-  /** 32 bits that depend on every byte: MurmurHash3 (Appleby), but for the last bytes, which go in one by one. */
+  /**
+   * Returns a 32-bit hash: MurmurHash3 (Appleby), except that trailing bytes are mixed
+   * individually.
+   */
   hash(): number {
     const { bytes, at, length } = this;
     let hash = length;
@@ -45,7 +48,7 @@ export class KeyProbe {
     return (hash ^ hash >>> 16) >>> 0;
   }
 
-  /** Whether the record at `recordAt` has this key. */
+  /** Returns whether the record at `recordAt` has this key. */
   matches(page: RecordPage, recordAt: number): boolean {
     const { bytes, at, length } = this;
     if (page.keyLength(recordAt) !== length) return false;
@@ -55,7 +58,7 @@ export class KeyProbe {
     return true;
   }
 
-  /** How many bytes this and the other have in common from the first on, `most` at most. */
+  /** Returns the length of the common prefix with `other`, up to `most`. */
   shared(other: KeyProbe, most = Infinity): number {
     const end = Math.min(this.length, other.length, most);
     const { bytes, at } = this;
@@ -65,13 +68,15 @@ export class KeyProbe {
     return i;
   }
 
-  /** Byte order: below 0 if this stands before the other. The first `shared` bytes are known to be the same. */
+  /** Compares with `other` in byte order. `shared` must be the length of their common prefix. */
   compare(other: KeyProbe, shared = this.shared(other)): number {
     if (shared === this.length || shared === other.length) return this.length - other.length;
     return this.bytes[this.at + shared] - other.bytes[other.at + shared];
   }
 
-  /** The same with a string of one character per byte. */
+  /**
+   * Compares with a latin1 string in byte order. The result is negative if this key sorts first.
+   */
   compareText(text: string): number {
     const { bytes, at, length } = this;
     const end = length < text.length ? length : text.length;
@@ -82,7 +87,9 @@ export class KeyProbe {
     return length - text.length;
   }
 
-  /** Four bytes from `from` on as a number that sorts as they do; 0 stands for what is missing. */
+  /**
+   * Returns the four bytes at `from` as a big-endian number, padded with zeros past the key's end.
+   */
   wordAt(from: number): number {
     const { bytes, length } = this;
     const at = this.at + from;
@@ -94,7 +101,7 @@ export class KeyProbe {
     return word >>> 0;
   }
 
-  /** The first `length` bytes, one character each. */
+  /** Returns the first `length` bytes as a latin1 string. */
   start(length: number): string {
     return latin1FromRange(this.bytes, this.at, this.at + length);
   }

@@ -1,33 +1,35 @@
-// A hash table from keys to slots: extendible hashing, so that it grows by one small segment at a time and a
-// clone shares what neither side has written to since. Holds hashes and slots only; the caller compares the
-// keys. It may lack a slot, and says so: then the order of the keys (slot_order.ts) has it.
-// Source: Fagin et al., Extendible hashing, 1979; within a segment linear probing with backward shifts.
+// Hash index from keys to slots, using extendible hashing (Fagin et al., 1979). Within a segment it
+// uses linear probing with backward-shift deletion.
+//
+// The index grows one small segment at a time, and clones share segments copy-on-write. It stores
+// only hashes and slots, and the caller compares the keys. With too many collisions it omits a slot
+// and reports this in `mayMiss`. The caller then searches the ordered index (`slot_order.ts`).
 
-/** A segment splits when it would grow beyond this. */
+/** Maximum capacity of a segment. A full segment of this capacity is split. */
 const SEGMENT_ENTRIES_MAX = 1024;
 const SEGMENT_ENTRIES_MIN = 32;
-/** Half a segment goes into one of this many entries: it grows once before it splits. */
+/** Usual capacity of each half after a split, so that it grows once before it splits again. */
 const HALF_ENTRIES = SEGMENT_ENTRIES_MAX * 5 / 8;
-/** Segments are at most this full. */
+/** Maximum load factor of a segment. */
 const FILL_MAX = 0.85;
-/** Bits of the hash that the directory goes by at most; only keys made to collide need more. */
+/** Maximum number of hash bits that index the directory. Only deliberate collisions need more. */
 const DEPTH_MAX = 20;
 
-/** Words before the entries: how many there are; bits of the hash they share; whether one was left out. */
+/** Size of a segment's header: entry count, local depth, and whether a slot was omitted. */
 const HEAD_WORDS = 3;
 const COUNT = 0;
 const DEPTH = 1;
 const INCOMPLETE = 2;
 
-/** By how many upper bits hashes are sorted before they are inserted together. */
+/** Number of high hash bits by which a bulk insert sorts its hashes. */
 const SORT_BITS = 10;
 const SORT_GROUPS = 1 << SORT_BITS;
 const SORT_SHIFT = 32 - SORT_BITS;
 
-/** No slot has this number. */
+/** Sentinel that is not a valid slot. */
 export const NO_SLOT = 0xffffffff;
 
-/** Whether `slot` holds the key that is looked for. */
+/** Returns whether `slot` holds the key that is being looked up. */
 export type Matches = (slot: number) => boolean;
 
 function newSegment(entries: number, depth: number): Uint32Array {
@@ -36,17 +38,19 @@ function newSegment(entries: number, depth: number): Uint32Array {
   return words;
 }
 
-/** How large a segment is made for `count` slots on average: few get more by chance than it then takes. */
+/** Returns the capacity for a segment that expects `count` slots, plus four standard deviations. */
 function entriesFor(count: number): number {
   return Math.max(SEGMENT_ENTRIES_MIN, Math.ceil((count + 4 * Math.sqrt(count)) / FILL_MAX));
 }
 
-/** Where a hash wants to stand. The directory takes the upper bits, this the lower ones. */
+/**
+ * Returns the home position of a hash. It uses the low bits, as the directory uses the high bits.
+ */
 function homeOf(hash: number, entries: number): number {
   return ((hash & 0xffff) * entries) >>> 16;
 }
 
-/** Adds to a segment that has room. An entry is [hash, slot + 1]; slot + 1 = 0: empty. */
+/** Inserts into a segment that has space. An entry is [hash, slot + 1], and 0 marks it as empty. */
 function place(words: Uint32Array, hash: number, slot: number): void {
   const entries = (words.length - HEAD_WORDS) >>> 1;
   let at = homeOf(hash, entries);
@@ -56,9 +60,9 @@ function place(words: Uint32Array, hash: number, slot: number): void {
   words[COUNT]++;
 }
 
-// Each loop over many hashes is a function of its own: they are compiled while they run.
+// Each bulk loop is a separate function, so that V8 can optimize it while it runs.
 
-/** Where each group begins when hashes are sorted by their upper bits. */
+/** Returns the start index of each bucket for a counting sort by the high hash bits. */
 function groupStarts(hashes: Uint32Array): Uint32Array {
   const starts = new Uint32Array(SORT_GROUPS + 1);
   for (let i = 0; i < hashes.length; i++) starts[(hashes[i] >>> SORT_SHIFT) + 1]++;
@@ -66,7 +70,9 @@ function groupStarts(hashes: Uint32Array): Uint32Array {
   return starts;
 }
 
-/** Hash and slot, hash and slot, … by group; `starts` becomes the groups' ends. */
+/**
+ * Returns (hash, slot) pairs sorted by bucket. This advances `starts` to the ends of the buckets.
+ */
 function sortedPairs(hashes: Uint32Array, first: number, starts: Uint32Array): Uint32Array {
   const pairs = new Uint32Array(2 * hashes.length);
   for (let i = 0; i < hashes.length; i++) {
@@ -78,13 +84,15 @@ function sortedPairs(hashes: Uint32Array, first: number, starts: Uint32Array): U
   return pairs;
 }
 
-/** Slots by the hash of their key. */
+/** Index of slots by the hash of their key. */
 export class KeyTable {
   readonly #matches: Matches;
   #segments: Uint32Array[] = [newSegment(SEGMENT_ENTRIES_MIN, 0)];
-  /** *Invariant:* a segment is written to only by a table that owns it, and no other has it. */
+  /**
+   * Whether this table is the sole owner of each segment. Only owned segments are written in place.
+   */
   #owned: boolean[] = [true];
-  /** Upper bits of a hash -> segment. */
+  /** Segment number for each value of the high hash bits. */
   #directory = new Uint32Array(1);
   #depth = 0;
 
@@ -92,7 +100,7 @@ export class KeyTable {
     this.#matches = matches;
   }
 
-  /** A copy that later changes of either side do not touch. */
+  /** Returns a copy that is isolated from later changes on either side. */
   clone(matches: Matches): KeyTable {
     const copy = new KeyTable(matches);
     copy.#segments = this.#segments.slice();
@@ -104,8 +112,8 @@ export class KeyTable {
   }
 
   /**
-   * Makes room for about `count` slots, so that none has to move while they come. Segments are made when they are
-   * first written to: all begin as one empty segment.
+   * Presizes the table for about `count` slots, so that inserting them causes no rehashing. All
+   * segments initially share one empty array, and are allocated on their first write.
    */
   reserve(count: number): void {
     let depth = 0;
@@ -123,14 +131,14 @@ export class KeyTable {
     }
   }
 
-  /** Makes segment number `segment`, if it is only planned (`reserve`); false if the table has fewer. */
+  /** Allocates a segment that `reserve` has planned. Returns false if there is no such segment. */
   makeSegment(segment: number): boolean {
     if (segment >= this.#segments.length) return false;
     this.#own(segment);
     return true;
   }
 
-  /** What the table takes, shared segments included. */
+  /** Memory used, including shared segments. */
   get sizeBytes(): number {
     let words = this.#directory.length;
     for (const segment of this.#segments) words += segment.length;
@@ -141,7 +149,7 @@ export class KeyTable {
     return this.#depth === 0 ? 0 : this.#directory[hash >>> (32 - this.#depth)];
   }
 
-  /** The slot that matches; NO_SLOT if the table has none. */
+  /** Returns the matching slot, or `NO_SLOT` if the table has none. */
   find(hash: number): number {
     const words = this.#segments[this.#segmentOf(hash)];
     const entries = (words.length - HEAD_WORDS) >>> 1;
@@ -154,12 +162,12 @@ export class KeyTable {
     }
   }
 
-  /** Whether a slot that `find` misses may exist all the same. */
+  /** Returns whether a key with this hash may exist although `find` does not return it. */
   mayMiss(hash: number): boolean {
     return this.#segments[this.#segmentOf(hash)][INCOMPLETE] !== 0;
   }
 
-  /** Adds a slot that the table does not have. */
+  /** Inserts a slot that is not in the table. */
   insert(hash: number, slot: number): void {
     for (;;) {
       const segment = this.#segmentOf(hash);
@@ -176,20 +184,22 @@ export class KeyTable {
   }
 
   /**
-   * Adds the slots `first`, `first + 1`, … whose hashes these are. Goes by the order of the hashes, so that the segment
-   * that is written to is in the processor's cache: at random, waiting for memory takes most of the time.
+   * Inserts the slots `first`, `first + 1`, … with the given hashes. It inserts in hash order to
+   * keep the current segment in the CPU cache, because cache misses would otherwise dominate.
    */
   insertAll(hashes: Uint32Array, first: number): void {
     const pairs = sortedPairs(hashes, first, groupStarts(hashes));
     for (let i = 0; i < pairs.length;) {
       const placed = this.#insertRun(pairs, i);
-      // The segment is full: it has to grow or split.
+      // The segment is full, and must grow or split.
       if (placed === i) this.insert(pairs[i], pairs[i + 1]);
       i = placed === i ? i + 2 : placed;
     }
   }
 
-  /** Adds pairs from `from` on as long as they go to one segment, which has room; returns where it stopped. */
+  /**
+   * Inserts pairs starting at `from` while they fit in the same segment. Returns where it stopped.
+   */
   #insertRun(pairs: Uint32Array, from: number): number {
     const segment = this.#segmentOf(pairs[from]);
     const words = this.#own(segment);
@@ -211,7 +221,7 @@ export class KeyTable {
     return i;
   }
 
-  /** Takes a slot out; one that was left out is not missed. */
+  /** Removes a slot. Does nothing if the slot was omitted. */
   remove(hash: number, slot: number): void {
     const words = this.#own(this.#segmentOf(hash));
     const entries = (words.length - HEAD_WORDS) >>> 1;
@@ -221,7 +231,7 @@ export class KeyTable {
       if (++hole === entries) hole = 0;
     }
     words[COUNT]--;
-    // An entry after the hole moves into it, unless its home lies between.
+    // Backward shift: a later entry moves into the hole unless its home lies between the two.
     for (let at = hole;;) {
       if (++at === entries) at = 0;
       const moved = words[HEAD_WORDS + 2 * at + 1];
@@ -251,7 +261,7 @@ export class KeyTable {
     this.#segments[segment] = grown;
   }
 
-  /** Shares a full segment's entries out by the next bit of their hashes. */
+  /** Splits a full segment in two by the next hash bit. */
   #split(segment: number, words: Uint32Array): void {
     const depth = words[DEPTH];
     if (depth === this.#depth) {
@@ -277,7 +287,8 @@ export class KeyTable {
     this.#segments[segment] = low;
     this.#segments.push(high);
     this.#owned.push(true);
-    // The directory's entries for the segment are neighbours; the upper half of them goes to the new one.
+    // The segment's directory entries are contiguous. Their upper half now points to the new
+    // segment.
     const spare = this.#depth - depth;
     const first = depth === 0 ? 0 : hash >>> (32 - depth) << spare;
     const count = 2 ** spare;

@@ -1,10 +1,13 @@
-// The pages of one partition: where the next record goes, and which pages are still needed. A page is needed
-// while the table or the watch history names something in it, or a clone may. What is written to a needed page
-// never changes. One that is not needed any more is used again, which costs neither the collector nor the
-// allocator anything; one that a clone may still need is left to the collector.
+// Log-structured allocator for a partition's records. It appends records to pages and frees a page
+// when nothing references it.
 //
-// A place names a record by page and offset in 32 bits: 15 for the page, 17 for the offset in steps of 8 bytes.
-// Page 0 is never used, so no place is 0.
+// Written bytes never change while their page is in use. A page is in use while it holds a live
+// record, the watch history pins it, or a clone may read it. Freed pages are recycled, which spares
+// the allocator and the garbage collector. A page that a clone may still read is not recycled, and
+// is left to the garbage collector.
+//
+// A record address (`Place`) has 32 bits: 15 for the page number, and 17 for the offset in units of
+// 8 bytes. Page 0 is never used, so no address is 0.
 
 import { assert } from "../../base/assert.ts";
 import { copyRange } from "../../base/bytes.ts";
@@ -19,57 +22,57 @@ import {
 } from "./record_page.ts";
 import type { Key } from "../types.ts";
 
-/** Where a record or removal stands; 0: nowhere. */
+/** Address of a record or tombstone, or 0 for none. */
 export type Place = number;
 
 const PLACE_BITS = 17;
 const PAGE_SIZE_BYTES_MAX = RECORD_ALIGNMENT << PLACE_BITS;
-/** A small partition begins with small pages. */
+/** Minimum page size, with which a small partition starts. */
 const PAGE_SIZE_BYTES_MIN = 16 * 1024;
-/** Pages are this part of all that is held, within their bounds. */
+/** Ratio of the heap's size to the size of a new page, within the minimum and maximum page size. */
 const PAGE_SHARE = 8;
-/** Larger records get a page of their own, of their size: a shared one is at least half full. */
+/** Size above which a record gets a dedicated page, so that shared pages are at least half full. */
 const SHARED_SIZE_BYTES_MAX = PAGE_SIZE_BYTES_MAX / 2;
 export const PAGES_MAX = 1 << (32 - PLACE_BITS);
 
 const NO_PAGE = new RecordPage(0);
 
-/** Pages kept to be used again, and their bytes: as many are begun as given up, but not in turns. */
+/** Maximum number of pages pooled for reuse. The pool absorbs bursts of freeing and allocating. */
 const SPARE_PAGES_MAX = 8;
 const SPARE_BYTES_MAX = SPARE_PAGES_MAX * PAGE_SIZE_BYTES_MAX;
 
-/** Which of the two open pages: changes come in the order of the log, moved records apart from them. */
+/** One of the two open pages: for new writes in log order, or for relocated and loaded records. */
 export type Stream = "changes" | "moved";
 
 export class RecordHeap {
   #pages: RecordPage[] = [NO_PAGE];
-  /** Bytes of records that the table names, by page. */
+  /** Size of the live records in each page. */
   #liveBytes: number[] = [0];
-  /** What the watch history names, by page. */
+  /** Number of watch history references to each page. */
   #pins: number[] = [0];
-  /** Page numbers to be used again. */
+  /** Free page numbers. */
   #unused: number[] = [];
-  /** The pages that are written to; 0: none yet. */
+  /** Numbers of the pages that are being appended to, or 0 if none is open yet. */
   #open = { changes: 0, moved: 0 };
-  /** Pages that nothing names since this entry began: a reader may still look at them. */
+  /** Pages freed during the current entry, which readers may still access until `settle`. */
   #resting: RecordPage[] = [];
   #spare: RecordPage[] = [];
-  /** Moments at which clones were made that are not released yet. */
+  /** Generations of the clones that have not been released. */
   readonly #clones = new Set<number>();
   #moment = 0;
-  /** Of a clone: the heap that it was made from, and the moment. */
+  /** Source heap and generation of this clone. Undefined unless the heap is a clone. */
   #origin: { readonly heap: RecordHeap; readonly moment: number } | undefined;
   #heldBytes = 0;
   #allLiveBytes = 0;
   /** Page and offset of the last `reserve`. */
   page = NO_PAGE;
   at = 0;
-  /** Counts pages that were begun, for the cleaner. */
+  /** Number of pages opened so far, which tells the compactor when to search again. */
   pagesBegun = 0;
 
   /**
-   * A copy that shares the pages; what either side writes from now on, the other does not see. Until it is
-   * released, no page that it may name is used for anything else.
+   * Returns a copy that shares the existing pages, and is isolated from later writes on either
+   * side. Until the copy is released, no page that it may reference is recycled.
    */
   clone(): RecordHeap {
     const copy = new RecordHeap();
@@ -85,15 +88,17 @@ export class RecordHeap {
     return copy;
   }
 
-  /** Ends a clone: nothing in it can be read any more. A clone that is never ended is left to the collector. */
+  /**
+   * Releases a clone, which must not be read afterwards. An unreleased clone is garbage collected.
+   */
   release(): void {
-    // A clone of this one reads the same pages.
+    // While this clone has clones itself, they still read the origin's pages.
     const origin = this.#origin;
     if (this.#clones.size === 0 && origin !== undefined) origin.heap.#clones.delete(origin.moment);
     this.#pages = [];
   }
 
-  /** Of a clone: memory of the pages that are there for it alone. */
+  /** Memory of the pages that only this clone retains. */
   get outlivedBytes(): number {
     const { heap } = this.#origin ?? { heap: this };
     const present = heap.#pages;
@@ -105,7 +110,7 @@ export class RecordHeap {
     return sizeBytes;
   }
 
-  /** Pages given up before this call may be used again: no record read until now is looked at any more. */
+  /** Makes freed pages available for reuse, which invalidates all records read in place so far. */
   settle(): void {
     if (this.#resting.length === 0) return;
     let spareBytes = this.#spare.reduce((sum, page) => sum + page.bytes.length, 0);
@@ -117,28 +122,28 @@ export class RecordHeap {
     this.#resting = [];
   }
 
-  /** Leaves the pages that were kept to be used again to the collector. */
+  /** Empties the page pool, so that the garbage collector can reclaim it. */
   dropSpare(): void {
     this.#spare = [];
   }
 
-  /** Whether a clone that is in use was made while the page was. */
+  /** Returns whether an unreleased clone was taken after the page was opened. */
   #isCloned(page: RecordPage): boolean {
     for (const moment of this.#clones) if (moment > page.begun) return true;
     return false;
   }
 
-  /** Memory of all pages. */
+  /** Memory of all pages in use. */
   get heldBytes(): number {
     return this.#heldBytes;
   }
 
-  /** What the records in the table take of it. */
+  /** Size of all live records. */
   get liveBytes(): number {
     return this.#allLiveBytes;
   }
 
-  /** What the watch history keeps of it: replaced and removed records, and all else that is no record on their pages. */
+  /** Size of the garbage in pages that the watch history pins, which compaction cannot reclaim. */
   get historicBytes(): number {
     let sizeBytes = 0;
     for (let number = 1; number < this.#pages.length; number++) {
@@ -159,12 +164,15 @@ export class RecordHeap {
     return (place << (32 - PLACE_BITS) >>> (32 - PLACE_BITS)) * RECORD_ALIGNMENT;
   }
 
-  /** `key` is the record's, if the caller has it as a string. */
+  /** Returns the record at `place`. Passing its `key` saves decoding the key later. */
   record(place: Place, key?: Key): StoredRecord {
     return new StoredRecord(this.pageOf(place), this.offsetOf(place), key);
   }
 
-  /** Room for `sizeBytes`, at `page` and `at`, to be written to before anything else happens here. */
+  /**
+   * Allocates `sizeBytes` and sets `page` and `at`. The caller must write before any other heap
+   * call.
+   */
   reserve(sizeBytes: number, stream: Stream): Place {
     const size = aligned(sizeBytes);
     let number = this.#open[stream];
@@ -186,7 +194,7 @@ export class RecordHeap {
     return (number << PLACE_BITS | this.at / RECORD_ALIGNMENT) >>> 0;
   }
 
-  /** Writes that a key was removed, for the history, which has to pin it at once. */
+  /** Writes a tombstone for the watch history, which must pin it immediately. */
   writeRemoval(
     key: Uint8Array,
     at: number,
@@ -219,19 +227,19 @@ export class RecordHeap {
     return page;
   }
 
-  /** The table names the record at `place` from now on. Returns its size. */
+  /** Marks the record at `place` as live, and returns its size. */
   hold(place: Place): number {
     return this.#count(place, 1);
   }
 
-  /** `hold` for what `reserve` gave room for last. */
+  /** Works like `hold`, but is faster for the record of the most recent `reserve`. */
   holdReserved(place: Place): void {
     const size = this.page.used - this.at;
     this.#liveBytes[place >>> PLACE_BITS] += size;
     this.#allLiveBytes += size;
   }
 
-  /** The table does not name it any more. */
+  /** Marks the record at `place` as garbage, and frees its page if that is now unused. */
   drop(place: Place): void {
     this.#count(place, -1);
     this.#releaseUnneeded(place >>> PLACE_BITS);
@@ -245,12 +253,12 @@ export class RecordHeap {
     return size;
   }
 
-  /** The history names what stands at `place` from now on. */
+  /** Adds a watch history reference to the page of `place`. */
   pin(place: Place): void {
     this.#pins[place >>> PLACE_BITS]++;
   }
 
-  /** The history does not name it any more. */
+  /** Removes a watch history reference, and frees the page if it is now unused. */
   unpin(place: Place): void {
     this.#pins[place >>> PLACE_BITS]--;
     this.#releaseUnneeded(place >>> PLACE_BITS);
@@ -264,15 +272,15 @@ export class RecordHeap {
     if (this.#liveBytes[number] > 0 || this.#pins[number] > 0 || this.#isOpen(number)) return;
     const page = this.#pages[number];
     this.#heldBytes -= page.bytes.length;
-    // A page of the heap that this one was cloned from must not be used again here.
+    // A clone must not recycle a page that belongs to its origin.
     if (page.owner === this) this.#resting.push(page);
     this.#pages[number] = NO_PAGE;
     this.#unused.push(number);
   }
 
   /**
-   * The page with most bytes that nothing needs, if all such pages together have more than `bytesMin` of
-   * them; 0 otherwise. Pages that the history names are left out: they have to wait for it.
+   * Returns the number of the page with the most garbage if the total exceeds `bytesMin`, and 0
+   * otherwise. Open pages and pages that the watch history pins are excluded.
    */
   mostWasteful(bytesMin: number): number {
     let most = 0;
@@ -290,7 +298,7 @@ export class RecordHeap {
     return sum > bytesMin ? found : 0;
   }
 
-  /** The place of what stands at `at` in a page. */
+  /** Returns the address of offset `at` in the page `number`. */
   placeIn(number: number, at: number): Place {
     return (number << PLACE_BITS | at / RECORD_ALIGNMENT) >>> 0;
   }

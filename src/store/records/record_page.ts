@@ -1,16 +1,19 @@
-// Records and removals as bytes in a page. Owns their layout, which is this process's alone: snapshots and
-// messages have their own. What is written never changes, so that clones, history and readers can share it.
+// In-memory layout of records and tombstones ("removals") in a page, and views that decode them.
 //
-//   offset size  field, numbers big-endian
-//   0      4     slot: the key's place in the table while the key exists; of a removal 0
-//   4      2     key length, 13 bits; 0x2000: with create revision, 0x4000: with expiry, 0x8000: a removal
-//   6      1     content type (content_types.ts), 0: written out; of a removal 0 delete, 1 expire
+// The layout is private to the process; snapshots and messages use other formats. Written bytes
+// never change, so clones, the watch history and readers can share them. Numbers are big-endian,
+// and each record starts at a multiple of 8.
+//
+//   offset size  field
+//   0      4     slot of the key (`records.ts`); 0 in a tombstone
+//   4      2     key length in 13 bits; 0x2000 has create revision, 0x4000 has expiry,
+//                0x8000 tombstone
+//   6      1     content type ID (`entries/content_types.ts`), or 0 if stored inline;
+//                in a tombstone, 0 for delete and 1 for expire
 //   7      7     revision
-//   14     8     create revision f64, unless it is the revision
-//   …      8     expiry f64, unless there is none; stands before the key so that both sort as one string of bytes
-//   …      …     key | u8 length and content type, if it is written out | value as in value.ts
-//
-// The next one begins at the next multiple of 8.
+//   14     8     create revision f64, if it differs from the revision
+//   …      8     expiry f64, if any; directly before the key, so both form one sort key
+//   …      …     key | u8 length and content type, if inline | value (`value.ts`)
 
 import { latin1FromRange } from "../../base/bytes.ts";
 import { type BytesWriter, CodecError } from "../../base/codec.ts";
@@ -46,25 +49,25 @@ const WITH_CREATE_REVISION = 0x2000;
 const WITH_EXPIRY = 0x4000;
 const REMOVAL = 0x8000;
 
-/** Throws CodecError on a key that no leader lets into a log. */
+/** Throws `CodecError` on a key that is too long. Leaders never propose such a key. */
 export function checkKeyLength(length: number): void {
   if (length > KEY_SIZE_BYTES_MAX) {
     throw new CodecError(`Cannot store a key of ${length} bytes: at most ${KEY_SIZE_BYTES_MAX}`);
   }
 }
 
-/** Bytes before the key. */
+/** Returns the size of a record's header, which precedes the key. */
 export function headSize(withCreateRevision: boolean, withExpiry: boolean): number {
   return HEAD_SIZE_BYTES + (withCreateRevision ? 8 : 0) + (withExpiry ? 8 : 0);
 }
 
-/** A piece of memory that only grows; `at` is the offset of a record or removal in it. */
+/** Append-only block of memory. In its methods, `at` is the offset of a record or tombstone. */
 export class RecordPage {
   readonly bytes: Uint8Array;
   readonly view: DataView;
-  /** What is written to so far. */
+  /** Number of bytes allocated so far. */
   used = 0;
-  /** The heap that writes to it, and since when by that heap's count of clones. */
+  /** Heap that writes to this page. `begun` is that heap's generation when it opened the page. */
   owner: unknown;
   begun = 0;
 
@@ -73,7 +76,7 @@ export class RecordPage {
     this.view = new DataView(this.bytes.buffer);
   }
 
-  /** Forgets what was written. */
+  /** Resets the page for use by `owner`. */
   begin(owner: unknown, moment: number): void {
     this.used = 0;
     this.owner = owner;
@@ -82,7 +85,7 @@ export class RecordPage {
 
   // ---------------------------------------------------------------------------------------- writing
 
-  /** Writes what stands before the key; returns where the key goes. */
+  /** Writes a record's header and returns the offset of its key. */
   writeHead(
     at: number,
     slot: number,
@@ -111,7 +114,7 @@ export class RecordPage {
     return keyAt;
   }
 
-  /** The same for a removal. */
+  /** Writes a tombstone's header and returns the offset of its key. */
   writeRemovalHead(at: number, keyLength: number, expired: boolean, revision: Revision): number {
     this.view.setUint32(at, 0);
     this.view.setUint16(at + 4, keyLength | REMOVAL);
@@ -141,7 +144,7 @@ export class RecordPage {
       (flags & WITH_EXPIRY ? 8 : 0);
   }
 
-  /** Undefined for a record. */
+  /** Returns the kind of a tombstone, or undefined for a record. */
   removal(at: number): "delete" | "expire" | undefined {
     if ((this.view.getUint16(at + 4) & REMOVAL) === 0) return undefined;
     return this.bytes[at + 6] === 0 ? "delete" : "expire";
@@ -157,7 +160,7 @@ export class RecordPage {
     return this.view.getFloat64(at + HEAD_SIZE_BYTES);
   }
 
-  /** When the record expires; 0 if it does not. */
+  /** Returns the record's expiry time, or 0 if it has none. */
   expiry(at: number): PartitionTimeMs {
     const flags = this.view.getUint16(at + 4);
     if ((flags & WITH_EXPIRY) === 0) return 0;
@@ -176,13 +179,13 @@ export class RecordPage {
     return latin1FromRange(this.bytes, typeAt + 1, typeAt + 1 + this.bytes[typeAt]);
   }
 
-  /** Where the value begins, its codec byte and lengths included. */
+  /** Returns the offset of the encoded value, which starts with its codec byte. */
   valueAt(at: number): number {
     const end = this.keyAt(at) + this.keyLength(at);
     return this.bytes[at + 6] !== 0 ? end : end + 1 + this.bytes[end];
   }
 
-  /** Where the value's own bytes begin, and how many there are: its stored length. */
+  /** Returns the offset of the value's payload, after its codec byte and lengths. */
   valueBytesAt(valueAt: number): number {
     return valueAt + (this.bytes[valueAt] === ZSTD ? 13 : 5);
   }
@@ -191,12 +194,12 @@ export class RecordPage {
     return this.view.getUint32(this.valueBytesAt(valueAt) - 4);
   }
 
-  /** Bytes that the value takes in its layout. */
+  /** Returns the size of the encoded value, including its codec byte and lengths. */
   valueLength(valueAt: number): number {
     return this.valueBytesAt(valueAt) - valueAt + this.storedLength(valueAt);
   }
 
-  /** A view on the value's bytes. */
+  /** Returns the record's value as a view of the page. */
   commandValue(at: number): CommandValue | LongMark {
     const valueAt = this.valueAt(at);
     const from = this.valueBytesAt(valueAt);
@@ -213,7 +216,7 @@ export class RecordPage {
     };
   }
 
-  /** Where the next record begins. */
+  /** Returns the offset of the next record. */
   end(at: number): number {
     let end = this.keyAt(at) + this.keyLength(at);
     if (this.removal(at) === undefined) {
@@ -224,19 +227,19 @@ export class RecordPage {
   }
 }
 
-/** The next offset at which a record may begin. */
+/** Rounds an offset up to the record alignment. */
 export function aligned(end: number): number {
   return (end + RECORD_ALIGNMENT - 1) & -RECORD_ALIGNMENT;
 }
 
-/** A record where it stands; each field is decoded when it is asked for. Good until the next entry. */
+/** View of a record in its page, which decodes fields lazily. It is valid until the next entry. */
 export class StoredRecord implements RecordView {
   readonly #page: RecordPage;
   readonly #at: number;
   #key: Key | undefined;
   #value: StoredValue | undefined;
 
-  /** `key` is the record's, if the caller has it as a string. */
+  /** Passing the record's `key` saves decoding it. */
   constructor(page: RecordPage, at: number, key?: Key) {
     this.#page = page;
     this.#at = at;
@@ -253,7 +256,7 @@ export class StoredRecord implements RecordView {
     return this.#value = isLong(value) ? value : storedValueOf(value);
   }
 
-  /** The value as a view on its bytes. */
+  /** Value as a view of the page. */
   get commandValue(): CommandValue | LongMark {
     return this.#page.commandValue(this.#at);
   }
@@ -274,7 +277,7 @@ export class StoredRecord implements RecordView {
     return this.#page.expiry(this.#at) || undefined;
   }
 
-  /** Bytes of key and value as they are stored. */
+  /** Stored size of the key and value. */
   get sizeBytes(): number {
     const page = this.#page;
     return page.keyLength(this.#at) + page.storedLength(page.valueAt(this.#at));
@@ -284,18 +287,18 @@ export class StoredRecord implements RecordView {
     return this.#page.keyLength(this.#at);
   }
 
-  /** All of it as a plain object, with another value if given. */
+  /** Returns the record as a plain object, optionally with a different value. */
   view(value = this.value): RecordView {
     return plainRecord(this, value);
   }
 
-  /** All of it for good. */
+  /** Returns a copy that stays valid indefinitely, and keeps a large value as bytes. */
   copy(): RecordView {
     return keptRecord(this, this.commandValue);
   }
 }
 
-/** A record that came from another node, its value as bytes: a string of them is made only if it is asked for. */
+/** Record that holds its value as bytes, and converts it to a string only on access. */
 export class ReceivedRecord implements RecordView {
   readonly key: Key;
   readonly commandValue: CommandValue | LongMark;
@@ -319,10 +322,10 @@ export class ReceivedRecord implements RecordView {
   }
 }
 
-/** From this size on a value stays bytes: as a string it costs a few ms for each 500 KB on its way to another node. */
+/** Size from which a value stays in bytes. A string costs a few ms per 500 KB to send to a peer. */
 const KEPT_AS_BYTES_MIN = 4096;
 
-/** A record and its value, whose bytes may be used again. */
+/** Returns a copy of a record with `value`, so that the caller may reuse the value's buffer. */
 export function keptRecord(
   record: Omit<RecordView, "value">,
   value: CommandValue | LongMark,
@@ -335,39 +338,39 @@ export function keptRecord(
   return new ReceivedRecord(record, copiedValue(value));
 }
 
-/** The value's bytes, if they are at hand: strings of long values cost more than all else. */
+/** Returns the value's bytes if the record has them, which avoids a costly string conversion. */
 function bytesOf(record: RecordView): CommandValue | undefined {
   if (!("commandValue" in record)) return undefined;
   const { commandValue } = record as StoredRecord | ReceivedRecord;
   return isLong(commandValue) ? undefined : commandValue;
 }
 
-/** Bytes of key and value as they are stored. */
+/** Returns the stored size of a record's key and value. */
 export function recordSizeBytes(record: RecordView): number {
   return record.key.length + storedLength(bytesOf(record) ?? record.value);
 }
 
-/** Appends a record's value as value.ts has it. */
+/** Writes a record's value in the layout of `value.ts`. */
 export function writeRecordValue(writer: BytesWriter, record: RecordView): void {
   const bytes = bytesOf(record);
   if (bytes === undefined) writeStoredValue(writer, record.value);
   else writeCommandValue(writer, bytes);
 }
 
-/** Bytes of a record's value as its writer knows it. */
+/** Returns the uncompressed size of a record's value. */
 export function contentLength(record: RecordView): number {
   const bytes = bytesOf(record);
   return bytes === undefined ? plainLength(record.value) : commandValueLength(bytes);
 }
 
-/** Such a value as it can be had without a copy: bytes, or one character for each. */
+/** Returns the uncompressed value as bytes or as a latin1 string, whichever avoids a conversion. */
 export function contentOf(record: RecordView): Uint8Array | string {
   const bytes = bytesOf(record);
   if (bytes === undefined) return plainValue(wholeValue(record.value));
   return bytes instanceof Uint8Array ? bytes : plainBytes(bytes);
 }
 
-/** A plain object, for callers that keep, copy, compare or encode the record. */
+/** Returns the record as a plain object, for callers that retain, copy, compare or encode it. */
 export function plainRecord(record: RecordView, value = record.value): RecordView {
   const { key, contentType, revision, createRevision, expiresAtMs } = record;
   return { key, value, contentType, revision, createRevision, expiresAtMs };

@@ -1,10 +1,10 @@
-// The versioned ordered map of a partition: records in pages, found by key, in the order of their keys, and by
-// due time. Keeps the three in step; knows nothing of commands, logs or time beyond the comparison it is asked
-// for.
+// The ordered key-value map of a partition: a record heap with a hash index, an ordered index and
+// an expiry index. It keeps them consistent, and knows nothing about commands or the log.
 //
-// A key has a slot, a number, for as long as it exists. The table of places says where the record of a slot
-// stands now; the order of the keys, the order of what expires, and the hash table hold slots. So a replaced
-// value changes one word, and the three change only when keys, or expiries, come or go.
+// Each key has a slot number for as long as it exists, and an indirection table maps the slot to
+// the address of the key's current record. The three indexes store slots. Overwriting a value
+// therefore changes one word, and the indexes change only when keys or expiries are added or
+// removed.
 
 import { assert } from "../../base/assert.ts";
 import { copyRange, copyWords, latin1FromRange, writeLatin1 } from "../../base/bytes.ts";
@@ -36,7 +36,7 @@ import {
 
 export { StoredRecord } from "./record_page.ts";
 
-/** What a record is made of. */
+/** Fields of a record to be written. */
 export interface NewRecord {
   readonly key: Key;
   readonly value: CommandValue | StoredValue;
@@ -46,53 +46,56 @@ export interface NewRecord {
   readonly expiresAtMs: PartitionTimeMs | undefined;
 }
 
-/** A put where it stands in an entry or an image. */
+/** Location of an encoded put in a log entry or a snapshot chunk. */
 export interface EncodedPut {
   readonly bytes: Uint8Array;
-  /** On `bytes`, of an image: a view for a single put would cost more than it saves. */
+  /**
+   * View of `bytes` for faster copying. Only snapshots set it, as it does not pay off for one put.
+   */
   readonly view?: DataView;
   readonly keyAt: number;
   readonly keyLength: number;
   readonly typeAt: number;
   readonly typeLength: number;
-  /** In the form of value.ts, codec byte and lengths included. */
+  /** Offset of the value in the layout of `value.ts`, which starts with its codec byte. */
   readonly valueAt: number;
   readonly revision: Revision;
   readonly createRevision: Revision;
   readonly expiresAtMs: PartitionTimeMs | undefined;
 }
 
-/** Scratch for keys: one look-up is done before the next begins, in whichever table. */
+/** Scratch key that all tables share. Each lookup finishes before the next starts. */
 const probe = new KeyProbe();
-/** The same for the order of expiries, which sorts by expiry and key as they stand in the record. */
+/** Scratch key for the expiry index, whose sort key is a record's expiry followed by its key. */
 const dueProbe = new KeyProbe();
 
 /**
- * The records of a partition, expired ones that are not reaped yet included.
+ * Records of a partition, including expired records that have not been reaped yet.
  *
- * *Contract:* one owner changes them, in the order of the log. What `get`, `due` and `range`
- * return stays as it was until the next entry begins, of a clone until that is released; what is kept
- * for longer is copied (`view`). Nothing that a caller can see depends on how or in which order
- * records came to be kept, only on which they are.
+ * A single writer changes the records, in log order. Records returned by `get`, `due` and `range`
+ * are valid until the next entry or, from a clone, until the clone is released. Use `view` to
+ * retain a record longer. Query results depend only on the set of records, never on their memory
+ * layout or insertion order.
  */
 export class Records {
-  /** Shared with the watch history, which names records and removals in it. */
+  /** Heap that is shared with the watch history, which references its records and tombstones. */
   readonly heap: RecordHeap;
   /**
-   * The items of long values. *Invariant:* exactly the keys have lists whose records hold the mark of a long value. Lists
-   * end in one place (RULES 71), `#endLists`, whatever replaces or removes the record.
+   * Items of large collections. A key has lists here if and only if its record holds a collection
+   * marker. Whatever replaces or removes the record calls `#endLists` (invariant:
+   * items-end-with-record).
    */
   readonly #long: LongValues;
-  /** Slot -> place; 0: the slot is free. */
+  /** Record address of each slot, or 0 if the slot is free. */
   readonly #places: SharedWords;
   readonly #table: KeyTable;
   readonly #order: SlotOrder;
-  /** *Invariant:* exactly the slots of records that have an expiry. */
+  /** Expiry index, with exactly the slots of the records that have an expiry. */
   readonly #due: SlotOrder;
   readonly #cleaner: Cleaner;
-  /** While records of an image are appended. */
+  /** Bulk loader of the hash index, set while a snapshot is being loaded. */
   #fill: TableFill | undefined;
-  /** Slots that were given back, the latest last. */
+  /** Stack of free slots. */
   readonly #free: SharedWords;
   #freeCount = 0;
   #slotCount = 0;
@@ -116,18 +119,18 @@ export class Records {
     this.#cleaner = new Cleaner(this.heap, this.#places);
   }
 
-  /** A copy that later changes of either side do not touch. Costs microseconds. */
+  /** Returns a copy-on-write copy, in microseconds. */
   clone(): Records {
     return new Records(this);
   }
 
-  /** Ends a clone, which is not looked at any more: the pages that it held may be used again. */
+  /** Releases a clone, so that its pages can be recycled. The clone must not be read afterwards. */
   release(): void {
     this.heap.release();
     this.#long.release();
   }
 
-  /** Of a clone: memory that is there for it alone. */
+  /** Memory that only this clone retains. */
   get outlivedBytes(): number {
     return this.heap.outlivedBytes + this.#long.outlivedBytes;
   }
@@ -138,7 +141,7 @@ export class Records {
     into.take(page.bytes, page.keyAt(at), page.keyLength(at));
   }
 
-  /** Expiry and key, of a record that has an expiry. */
+  /** Points `into` at the expiry and key of a record that has an expiry. */
   #pointAtDue(place: Place, into: KeyProbe): void {
     const page = this.heap.pageOf(place);
     const at = this.heap.offsetOf(place);
@@ -153,21 +156,23 @@ export class Records {
     return this.#order.size;
   }
 
-  /** Memory of pages, tables and lists, what clones share included. */
+  /** Memory of the pages, indexes and lists, including memory shared with clones. */
   get sizeBytes(): number {
     return this.heap.heldBytes + this.#long.sizeBytes + this.#places.sizeBytes +
       this.#free.sizeBytes +
       this.#table.sizeBytes + this.#order.sizeBytes + this.#due.sizeBytes;
   }
 
-  /** Part of the pages that a partition can have which are in use; at 1 the next record ends the process. */
+  /**
+   * Fraction of the addressable pages that is in use. At 1, needing another page is a fatal error.
+   */
   get pageFill(): number {
     return this.heap.pageCount / (PAGES_MAX - 1);
   }
 
   /**
-   * Gives back room that replaced and removed records left, looking at `sizeBytes` of them at most. False when no more is
-   * to be had.
+   * Runs one compaction step that scans about `sizeBytes`. Returns false when nothing is left to
+   * reclaim.
    */
   tidy(sizeBytes: number): boolean {
     const hasMore = this.#cleaner.tidy(sizeBytes);
@@ -183,25 +188,27 @@ export class Records {
     return place === 0 ? undefined : this.heap.record(place, key);
   }
 
-  /** The items of a key's long value (long/draft.ts); undefined if it has none. They change with the next entry. */
+  /**
+   * Returns the lists of the key's large collection, if any. They are valid until the next entry.
+   */
   lists(key: Key): Lists | undefined {
     return this.#long.get(key);
   }
 
-  /** Bytes of key and value as readers are shown them, about. */
+  /** Estimates the size of a record's key and value in a response. */
   sizeOf(record: StoredRecord): number {
     const lists = this.#long.size === 0 ? undefined : this.#long.get(record.key);
     if (lists === undefined) return record.sizeBytes;
-    // No document is longer.
+    // The JSON of a collection is never larger than the largest value.
     return record.sizeBytes + Math.min(listsSizeBytes(lists), VALUE_SIZE_BYTES_MAX_HARD);
   }
 
-  /** How many long values there are. */
+  /** Number of large collections. */
   get longCount(): number {
     return this.#long.size;
   }
 
-  /** The place of the record whose key stands in `bytes`; 0 without one. */
+  /** Looks up the key at `bytes[at, at + length)`. Returns its record's address, or 0 if absent. */
   find(bytes: Uint8Array, at: number, length: number): Place {
     probe.take(bytes, at, length);
     this.#look();
@@ -219,16 +226,19 @@ export class Records {
     return this.#order.find(probe) ?? NO_SLOT;
   }
 
-  /** Records in [start, end) in byte order, or its reverse; `end` undefined means no bound. They must
-   * not change while the iterator is in use: clone first. */
+  /**
+   * Yields the records of [start, end) in ascending or descending byte order. An undefined `end`
+   * means no bound. The map must not change during the iteration, so iterate over a clone if it
+   * might.
+   */
   *range(start: Key, end: Key | undefined, reverse = false): Generator<StoredRecord> {
     for (const place of this.places(start, end, reverse)) yield this.heap.record(place);
   }
 
-  /** The same as places. */
+  /** Works like `range`, but yields record addresses. */
   *places(start: Key, end: Key | undefined, reverse = false): Generator<Place> {
     const bound = reverse ? start : end;
-    // Not the shared probe: other look-ups use that between two steps.
+    // The shared probe cannot hold the bound, because other lookups may run between two steps.
     const last = new KeyProbe();
     if (bound !== undefined) last.takeKey(bound);
     if (!reverse) probe.takeKey(start);
@@ -248,14 +258,16 @@ export class Records {
     }
   }
 
-  /** When the next record expires, reaped or not; undefined if none does. */
+  /** Returns the earliest expiry of any record, which may be in the past, or undefined if none. */
   nextDueMs(): PartitionTimeMs | undefined {
     const first = this.#due.first();
     if (first === undefined) return undefined;
     return this.expiryAt(this.#places.get(first));
   }
 
-  /** Records that expired at or before `timeMs`, by (expiry, key). The map must not change meanwhile. */
+  /**
+   * Yields the records that have expired at `timeMs`, by expiry and key. The map must not change.
+   */
   *due(timeMs: PartitionTimeMs): Generator<StoredRecord> {
     probe.takeKey("");
     for (const slot of this.#due.from(probe)) {
@@ -269,12 +281,12 @@ export class Records {
     return this.heap.pageOf(place).createRevision(this.heap.offsetOf(place));
   }
 
-  /** 0 without an expiry. */
+  /** Returns the expiry of the record at `place`, or 0 if it has none. */
   expiryAt(place: Place): PartitionTimeMs {
     return this.heap.pageOf(place).expiry(this.heap.offsetOf(place));
   }
 
-  /** Whether the record at `place` is the one that the table has for its key. */
+  /** Returns whether the record at `place` is the current record of its key. */
   isCurrent(place: Place): boolean {
     const slot = this.heap.pageOf(place).slot(this.heap.offsetOf(place));
     return this.#places.get(slot) === place;
@@ -282,7 +294,7 @@ export class Records {
 
   // --------------------------------------------------------------------------------------- changing
 
-  /** Inserts the record, or replaces the one with its key. Returns where it stands, for the history. */
+  /** Inserts or replaces a record. Returns its address, for the watch history. */
   set(record: NewRecord): Place {
     probe.takeKey(record.key);
     this.#begin();
@@ -292,8 +304,9 @@ export class Records {
   }
 
   /**
-   * Changes the items of a long value. `record` says all but its value. Returns the place of what the history keeps, and
-   * has to name at once: the change, which the record itself does not hold.
+   * Changes the items of a large collection and rewrites its record. It also writes a second record
+   * that describes the change, and returns that address, which the watch history must pin
+   * immediately.
    */
   setLists(record: Omit<NewRecord, "value">, change: ListsChange): Place {
     const { key } = record;
@@ -309,7 +322,7 @@ export class Records {
     return this.#writeNew({ ...record, value: { long: changeText(change) } });
   }
 
-  /** Writes a record with the probe's key. */
+  /** Writes a record to the heap. The probe must point at its key. */
   #writeNew(record: NewRecord): Place {
     const { value, contentType, revision, createRevision, expiresAtMs } = record;
     const type = numberOfType(contentType);
@@ -327,11 +340,11 @@ export class Records {
   }
 
   /**
-   * `set` for a put as it stands in an entry, whose key `find` looked for last: nothing is decoded, and no string is
-   * made.
+   * Works like `set` for an encoded put, without decoding it or allocating a string. The most
+   * recent `find` must have been for the same key.
    */
   setFound(put: EncodedPut): Place {
-    // Another key may have been read meanwhile.
+    // A read may have repointed the probe since `find`.
     probe.take(put.bytes, put.keyAt, put.keyLength);
     if (this.#slot === NO_SLOT) this.#slot = this.#newSlot();
     this.#writePut(put, "changes");
@@ -339,12 +352,14 @@ export class Records {
     return this.#finish(put.expiresAtMs);
   }
 
-  /** Prepares for about `count` keys in all. */
+  /** Presizes the hash index for about `count` keys in total. */
   reserve(count: number): void {
     this.#table.reserve(count);
   }
 
-  /** Adds a record of an image, in which keys ascend: 0, with nothing done, if this one does not. */
+  /**
+   * Appends a record from a snapshot. Returns 0, and adds nothing, if its key is not the greatest.
+   */
   append(put: EncodedPut): Place {
     probe.take(put.bytes, put.keyAt, put.keyLength);
     const slot = this.#slot = this.#newSlot();
@@ -360,13 +375,15 @@ export class Records {
     return place;
   }
 
-  /** Ends a run of `append`: nothing may be looked for before. */
+  /** Finishes a sequence of `append` calls. Lookups are invalid until then. */
   appended(): void {
     this.#fill?.flush();
     this.#fill = undefined;
   }
 
-  /** Adds items of an image to a long value. False, with nothing done, if the edits can't be made. */
+  /**
+   * Adds items from a snapshot to a collection. Returns false, and adds nothing, on invalid edits.
+   */
   restoreItems(key: Key, edits: Uint8Array): boolean {
     const lists = this.#long.get(key);
     if (lists === undefined || !new CountedLists(lists).take(edits)) return false;
@@ -374,29 +391,29 @@ export class Records {
     return true;
   }
 
-  /** Has `keeper` told of the changes of long values from now on. */
+  /** Registers the observer of changes to large collections. */
   keepVersions(keeper: VersionKeeper): void {
     this.#long.keeper = keeper;
   }
 
-  /** Returns the lists of a long value as they are now. Later edits leave them unchanged. */
+  /** Returns an immutable view of a collection's current lists. */
   freezeLists(key: Key): Lists {
     return this.#long.freeze(key);
   }
 
-  /** By key. */
+  /** Returns all large collections in key order. */
   longValues(): Iterable<readonly [Key, Lists]> {
     return this.#long.all();
   }
 
-  /** Writes a put that the history names and that was replaced since, as an image has it. */
+  /** Writes a superseded put from a snapshot, which only the watch history references. */
   writePast(put: EncodedPut): Place {
     probe.take(put.bytes, put.keyAt, put.keyLength);
     this.#slot = NO_SLOT;
     return this.#writePut(put, "changes");
   }
 
-  /** Writes a record with the probe's key, which is the put's. */
+  /** Copies an encoded put to the heap. The probe must point at its key. */
   #writePut(put: EncodedPut, stream: Stream): Place {
     const { bytes: from, typeAt, typeLength, valueAt, revision, createRevision, expiresAtMs } = put;
     const type = numberOfTypeAt(from, typeAt, typeLength);
@@ -414,26 +431,28 @@ export class Records {
     return this.#place;
   }
 
-  // What was looked for last, and the put under way, until #finish.
+  // State of the most recent lookup, and of the put in progress until `#finish`.
   #hash = 0;
   #slot = 0;
   #place: Place = 0;
   #previous: Place = 0;
 
-  /** Looks for the probe's key. */
+  /** Looks up the probe's key. */
   #look(): void {
     this.#hash = probe.hash();
     this.#slot = this.#slotOf(this.#hash);
     this.#previous = this.#slot === NO_SLOT ? 0 : this.#places.get(this.#slot);
   }
 
-  /** The same; the key gets a slot if it has none. */
+  /** Looks up the probe's key, and allocates a slot if the key is new. */
   #begin(): void {
     this.#look();
     if (this.#slot === NO_SLOT) this.#slot = this.#newSlot();
   }
 
-  /** Writes all of a record with the probe's key but its last `length` bytes; returns where they go. */
+  /**
+   * Writes a header and the probe's key, reserves `length` more bytes, and returns their offset.
+   */
   #write(
     length: number,
     type: number,
@@ -460,7 +479,7 @@ export class Records {
     return keyAt + keyLength;
   }
 
-  /** The record is written: the table names it from now on. */
+  /** Makes the newly written record current, and updates the indexes. */
   #finish(expiresAtMs: PartitionTimeMs | undefined): Place {
     const previous = this.#previous;
     const place = this.#place;
@@ -478,15 +497,15 @@ export class Records {
   }
 
   /**
-   * Removes the record with this key, which must be there. Returns the place of its removal, for the
-   * history, which has to name it at once.
+   * Removes an existing key. Returns the address of its tombstone, which the watch history must pin
+   * immediately.
    */
   remove(key: Key, kind: "delete" | "expire", revision: Revision): Place {
     probe.takeKey(key);
     return this.removeFound(kind, revision);
   }
 
-  /** `remove` for the key that `find` looked for last. */
+  /** Works like `remove` for the key of the most recent `find`. */
   removeFound(kind: "delete" | "expire", revision: Revision): Place {
     const hash = probe.hash();
     const slot = this.#slotOf(hash);
@@ -505,7 +524,7 @@ export class Records {
     return this.heap.writeRemoval(bytes, at, length, kind === "expire", revision);
   }
 
-  /** The lists of the record at `place`, if it has any, go with it. */
+  /** Deletes the lists of the record at `place`, if it is a large collection. */
   #endLists(place: Place): void {
     if (this.#long.size === 0 || place === 0) return;
     const page = this.heap.pageOf(place);
@@ -518,7 +537,7 @@ export class Records {
     this.#due.insert(dueProbe, slot);
   }
 
-  /** Takes the record at `place` out of the order of expiries. */
+  /** Removes the record at `place` from the expiry index. */
   #forgetDue(place: Place): void {
     if (this.expiryAt(place) === 0) return;
     this.#pointAtDue(place, dueProbe);

@@ -1,52 +1,58 @@
-// Slots in the byte order of their sort keys: sorted leaves in one sorted list, a B+ tree of two levels. Holds numbers
-// and a few bytes of each key, so that a search reads one or two keys where they stand instead of one at each step. A
-// clone shares the leaves that neither side has written to since.
-// Source: Bayer and Unterauer, Prefix B-trees, 1977, for what separates leaves and what their keys have in common.
+// Ordered index of slots: a two-level copy-on-write B+ tree, with prefix truncation as in Bayer and
+// Unterauer, "Prefix B-trees" (1977).
+//
+// Leaves do not store keys. For each slot they store a hint: the four bytes after the leaf's common
+// prefix. A search compares hints, and reads only one or two keys from the record heap.
 
 import { assert } from "../../base/assert.ts";
 import { KeyProbe } from "./key_probe.ts";
 
-/** Slots in a leaf. */
+/** Maximum number of slots in a leaf. */
 const LEAF_SLOTS = 512;
-/** A leaf with fewer joins a neighbour, if both then fill at most three quarters of one. */
+/** Size below which a leaf is merged with a neighbour, if the result is at most 3/4 full. */
 const LEAF_SLOTS_MIN = LEAF_SLOTS / 4;
 
-// Words of a leaf: how many slots it has; how many first bytes their sort keys are known to share; the slots; and for
-// each the next four bytes of its sort key.
+// Leaf layout, in 32-bit words: slot count | length of a prefix common to all keys | slots | hints.
 const COUNT = 0;
 const SHARED = 1;
 const SLOTS = 2;
 const HINTS = SLOTS + LEAF_SLOTS;
 const LEAF_WORDS = HINTS + LEAF_SLOTS;
 
-/** Hints that have this many bytes in common after a leaf has split are made anew, from later bytes. */
+/**
+ * Number of leading bytes common to all hints at which a split recomputes them from later bytes.
+ */
 const IDLE_HINT_BYTES = 2;
 
-/** Points `into` at the sort key of `slot`, where it stands. */
+/** Points `into` at the stored sort key of `slot`. */
 export type SortKeyOf = (slot: number, into: KeyProbe) => void;
 
-/** Scratch: sort keys of slots. */
+/** Scratch views of sort keys. */
 const other = new KeyProbe();
 const third = new KeyProbe();
 
-/** An ordered set of slots. Their sort keys differ, and stay as they are while the set has them. */
+/**
+ * Ordered set of slots. Sort keys must be unique, and must not change while they are in the set.
+ */
 export class SlotOrder {
   readonly #sortKeyOf: SortKeyOf;
-  /** *Invariant:* none is empty. */
+  /** Leaves in key order. No leaf is empty. */
   #leaves: Uint32Array[] = [];
-  /** Not after the first sort key of the leaf, and after the last one of the leaf before; the first is not used. */
+  /**
+   * Separator of each leaf: above all earlier keys, and at most its first key. Index 0 is unused.
+   */
   #fences: string[] = [];
-  /** *Invariant:* a leaf is written to only by an order that owns it, and no other has it. */
+  /** Whether this index is the sole owner of each leaf. Only owned leaves are written in place. */
   #owned: boolean[] = [];
   #size = 0;
-  /** Whether the last `#placeIn` found the key itself. */
+  /** Whether the last `#placeIn` found an exact match. */
   #found = false;
 
   constructor(sortKeyOf: SortKeyOf) {
     this.#sortKeyOf = sortKeyOf;
   }
 
-  /** A copy that later changes of either side do not touch. */
+  /** Returns a copy that is isolated from later changes on either side. */
   clone(sortKeyOf: SortKeyOf): SlotOrder {
     const copy = new SlotOrder(sortKeyOf);
     copy.#leaves = this.#leaves.slice();
@@ -61,14 +67,14 @@ export class SlotOrder {
     return this.#size;
   }
 
-  /** What the leaves take, shared ones included. */
+  /** Memory used by the leaves, including shared leaves. */
   get sizeBytes(): number {
     return this.#leaves.length * LEAF_WORDS * 4;
   }
 
   // -------------------------------------------------------------------------------------- searching
 
-  /** The leaf that has `key`, or would have it. */
+  /** Returns the index of the leaf whose range contains `key`. */
   #leafFor(key: KeyProbe): number {
     const fences = this.#fences;
     let low = 0;
@@ -81,7 +87,7 @@ export class SlotOrder {
     return low;
   }
 
-  /** How many slots of a leaf stand before `key`. */
+  /** Returns the number of slots in `leaf` that sort before `key`. */
   #placeIn(leaf: Uint32Array, key: KeyProbe): number {
     this.#found = false;
     const count = leaf[COUNT];
@@ -103,7 +109,7 @@ export class SlotOrder {
     );
   }
 
-  /** The same among slots [low, high), which have the same hint as `key`. */
+  /** Finishes `#placeIn` with a binary search over [low, high), whose hints equal that of `key`. */
   #placeAmong(leaf: Uint32Array, key: KeyProbe, low: number, high: number): number {
     while (low < high) {
       const middle = (low + high) >>> 1;
@@ -119,7 +125,7 @@ export class SlotOrder {
     return low;
   }
 
-  /** The slot with this sort key; undefined if the order does not have it. */
+  /** Returns the slot with this sort key, or undefined if there is none. */
   find(key: KeyProbe): number | undefined {
     if (this.#size === 0) return undefined;
     const leaf = this.#leaves[this.#leafFor(key)];
@@ -133,7 +139,7 @@ export class SlotOrder {
 
   // --------------------------------------------------------------------------------------- changing
 
-  /** Adds a slot after all others; false, with nothing done, if its sort key does not stand there. */
+  /** Appends a slot. Returns false, and adds nothing, unless its key is greater than all others. */
   append(key: KeyProbe, slot: number): boolean {
     const last = this.#leaves.length - 1;
     let shared = key.length;
@@ -156,10 +162,10 @@ export class SlotOrder {
     return true;
   }
 
-  /** Adds a slot that the order does not have. */
+  /** Inserts a slot that is not in the index. */
   insert(key: KeyProbe, slot: number): void {
     const at = this.#leafFor(key);
-    // Ascending keys fill their leaves.
+    // Appending avoids splits, so ascending keys leave full leaves behind.
     if (at >= this.#leaves.length - 1 && this.append(key, slot)) return;
     if (this.#leaves[at][COUNT] === LEAF_SLOTS) {
       this.#split(at);
@@ -176,7 +182,7 @@ export class SlotOrder {
     this.#size++;
   }
 
-  /** Takes out the slot with this sort key, which must be there. */
+  /** Removes the slot with this sort key, which must exist. */
   remove(key: KeyProbe): void {
     const at = this.#leafFor(key);
     const leaf = this.#own(at);
@@ -209,7 +215,7 @@ export class SlotOrder {
     this.#addLeaf(at + 1, upper, fence);
   }
 
-  /** Joins a leaf and the next one, if one leaf holds both with room to spare. */
+  /** Merges a leaf with its right neighbour if the result is at most 3/4 full. */
   #join(at: number): boolean {
     const next = this.#leaves[at + 1];
     if (at < 0 || next === undefined) return false;
@@ -223,7 +229,7 @@ export class SlotOrder {
     return true;
   }
 
-  /** How many first bytes all sort keys of a leaf have in common. */
+  /** Returns the length of the prefix common to all sort keys in a leaf. */
   #sharedIn(leaf: Uint32Array): number {
     this.#sortKeyOf(leaf[SLOTS], other);
     this.#sortKeyOf(leaf[SLOTS + leaf[COUNT] - 1], third);
@@ -238,7 +244,7 @@ export class SlotOrder {
     }
   }
 
-  /** Makes the hints of a leaf anew if much of them tells no slots apart. */
+  /** Recomputes a leaf's hints if their leading bytes no longer distinguish its slots. */
   #freshenHints(leaf: Uint32Array): void {
     const idleBits = Math.clz32(leaf[HINTS] ^ leaf[HINTS + leaf[COUNT] - 1]);
     if (idleBits >= 8 * IDLE_HINT_BYTES) this.#makeHints(leaf, this.#sharedIn(leaf));
@@ -266,7 +272,7 @@ export class SlotOrder {
 
   // --------------------------------------------------------------------------------------- walking
 
-  /** Slots from `key` on. The order must not change while the iterator is in use. */
+  /** Yields the slots at or after `key`. The index must not change during the iteration. */
   *from(key: KeyProbe): Generator<number> {
     if (this.#size === 0) return;
     let at = this.#leafFor(key);
@@ -277,7 +283,7 @@ export class SlotOrder {
     }
   }
 
-  /** Slots before `key`, backwards; all of them without one. */
+  /** Yields the slots before `key` in descending order, or all slots if `key` is undefined. */
   *before(key: KeyProbe | undefined): Generator<number> {
     if (this.#size === 0) return;
     let at = key === undefined ? this.#leaves.length - 1 : this.#leafFor(key);
@@ -301,7 +307,7 @@ function insertAt(leaf: Uint32Array, place: number, slot: number, hint: number):
   leaf[HINTS + place] = hint;
 }
 
-/** The first of slots [low, high) whose hint is not below `hint`. */
+/** Returns the first index in [low, high) whose hint is at least `hint`. */
 function firstHint(leaf: Uint32Array, low: number, high: number, hint: number): number {
   while (low < high) {
     const middle = (low + high) >>> 1;

@@ -1,17 +1,18 @@
-// Brings the slots of an image into the table of keys, many at a time. Owns the hashes that wait for it.
+// Bulk loader for the hash index during snapshot loading. It buffers hashes and inserts them in
+// batches.
 
 import type { KeyTable } from "./key_table.ts";
 
-/** Hashes that wait at most: what sorts them stays within the processor's cache, and a step within a few ms. */
+/** Maximum batch size. It keeps the sort within the CPU cache, and a batch within a few ms. */
 const HASHES_MAX = 1 << 16;
-/** The first step runs before anything is compiled. */
+/** Size of the first batch, which runs before V8 has optimized the code. */
 const HASHES_MIN = 1 << 12;
 
 export class TableFill {
   readonly #table: KeyTable;
   readonly #hashes = new Uint32Array(HASHES_MAX);
   #count = 0;
-  /** The slot of the first hash. */
+  /** Slot of the first buffered hash. */
   #first = 0;
   #wanted = HASHES_MIN;
   #segmentsMade = 0;
@@ -20,17 +21,17 @@ export class TableFill {
     this.#table = table;
   }
 
-  /** Slots come in order, without a gap. The table has this one after the next `flush`, if not before. */
+  /** Buffers a slot, which is in the index after the next `flush`. Slots must be consecutive. */
   add(hash: number, slot: number): void {
     if (this.#count === 0) this.#first = slot;
     this.#hashes[this.#count++] = hash;
-    // One by one: a step would take too long if it made them all.
+    // Each call allocates one segment, because allocating all of them in one batch would stall.
     if (this.#table.makeSegment(this.#segmentsMade)) this.#segmentsMade++;
     else if (this.#count >= this.#wanted) this.flush();
     if (this.#count === HASHES_MAX) this.flush();
   }
 
-  /** The table has all that was added. */
+  /** Inserts all buffered slots into the index. */
   flush(): void {
     this.#table.insertAll(this.#hashes.subarray(0, this.#count), this.#first);
     this.#count = 0;

@@ -1,20 +1,23 @@
-// Keeps two-phase commit atomic below feature level `BindingVotes`. There a commit evaluates the
-// comparisons of its part again, so a prepare may only contain comparisons that its locks protect.
-// `absentSince` reads the watch history, which other writes shorten. The proposer therefore
-// evaluates it beforehand, and proposes a comparison of the key alone in its place.
+// Keeps two-phase commit atomic below feature level `BindingVotes`.
+//
+// At those levels a commit evaluates its comparisons again, so a prepare may contain only
+// comparisons that its locks protect. `absentSince` reads the watch history, which other writes
+// truncate. The proposer therefore evaluates it in advance, and replaces it with a comparison of
+// the key alone.
 
 import type { TxnCompare } from "../types.ts";
 
 export type HistoryCompare = Extract<TxnCompare, { readonly target: "absentSince" }>;
 
-/** Tells whether the comparison depends on the watch history, which no lock protects. */
+/** Returns whether the comparison depends on the watch history, which no lock protects. */
 export function readsHistory(compare: TxnCompare): compare is HistoryCompare {
   return compare.target === "absentSince";
 }
 
 /**
- * Replaces the comparisons that read the history; `held` says whether all of them held. If they did
- * not, the replacements are always false, so that the partition records the failure (RULES 61).
+ * Replaces the comparisons that read the history. `held` is whether all of them held. If not, the
+ * replacements are always false, so that the partition caches the failure (invariant:
+ * idempotent-prepare).
  */
 export function withoutHistory(compares: readonly TxnCompare[], held: boolean): TxnCompare[] {
   return compares.map((compare) => {

@@ -1,4 +1,5 @@
-// Vetoes: the no votes of parts whose comparisons hold but whose operations cannot be applied.
+// Vetoes in two-phase commit: the no votes of parts whose comparisons hold, but whose operations
+// fail or exceed their limits.
 
 import { type BytesReader, type BytesWriter, CodecError } from "../../base/codec.ts";
 import { readResult, writeResult } from "../entries/result_codec.ts";
@@ -8,7 +9,7 @@ export function isVeto(result: CommandResult): result is Veto {
   return result.kind === "txn-failed" || result.kind === "txn-too-large";
 }
 
-/** Returns the veto that the dry run of a part calls for, if any. */
+/** Returns the veto that results from evaluating a part, if any. */
 export function vetoOf(
   result: CommandResult,
   usage: TxnUsage,
@@ -21,13 +22,13 @@ export function vetoOf(
   return fits ? undefined : { kind: "txn-too-large" };
 }
 
-/** Appends the image form: u8 0 for no veto, or 1 and the veto as a result. */
+/** Encodes an optional veto for a snapshot: u8 0 for none, or u8 1 and the veto as a result. */
 export function writeVeto(writer: BytesWriter, veto: Veto | undefined): void {
   writer.u8(veto === undefined ? 0 : 1);
   if (veto !== undefined) writeResult(writer, veto);
 }
 
-/** Reads what {@linkcode writeVeto} wrote. Throws CodecError. */
+/** Inverts {@linkcode writeVeto}. Throws `CodecError` on malformed input. */
 export function readVeto(reader: BytesReader): Veto | undefined {
   if (!reader.boolean()) return undefined;
   const result = readResult(reader);

@@ -1,4 +1,5 @@
-// Operations on leases. Their key says where the lease is; no key of a lease is ever locked.
+// Transaction operations that grant, renew and drop leases. Their key selects the partition and
+// identifies the lease. They do not access the key's record, so they never conflict with a lock.
 
 import { CodecError } from "../../../base/codec.ts";
 import { Level } from "../../../base/levels.ts";
@@ -14,7 +15,7 @@ const common = {
   isLocal: true,
 } as const;
 
-/** time to live f64 | key */
+/** Layout: TTL f64 | key */
 export const grant: OperationRow<GrantOperation> = {
   ...common,
   write(writer, { key, ttlMs }) {
@@ -33,7 +34,7 @@ export const grant: OperationRow<GrantOperation> = {
   },
 };
 
-/** lease f64 | key */
+/** Layout: lease f64 | key */
 export const renew: OperationRow<RenewOperation> = {
   ...common,
   write(writer, { key, lease }) {
@@ -51,7 +52,7 @@ export const renew: OperationRow<RenewOperation> = {
   },
 };
 
-/** lease f64 | key */
+/** Layout: lease f64 | key */
 export const drop: OperationRow<DropOperation> = {
   ...common,
   write: (writer, { key, lease }) => renew.write(writer, { kind: "renew", key, lease }),

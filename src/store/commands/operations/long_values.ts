@@ -1,4 +1,4 @@
-// Operations on long values, whose items stand in lists beside their records.
+// Transaction operations that edit and move large collections.
 
 import { Level } from "../../../base/levels.ts";
 import { readContentType, readKey, writeContentType, writeKey } from "../../entries/fields.ts";
@@ -7,7 +7,7 @@ import type { EditOperation, MoveOperation } from "../../types.ts";
 import { KEEP, type OperationRow, readExpiry, writeExpiry } from "../operation.ts";
 import { failed } from "../work.ts";
 
-/** new u8 | expiry | key | content type | u32 length, edits (long/edits.ts) */
+/** Layout: new u8 | expiry | key | content type | u32 length, edits (`long/edits.ts`) */
 export const edit: OperationRow<EditOperation> = {
   level: Level.LongValues,
   stores: ({ edits }) => insertsItems(edits),
@@ -33,7 +33,7 @@ export const edit: OperationRow<EditOperation> = {
   },
 };
 
-/** key | from */
+/** Layout: key | source key */
 export const move: OperationRow<MoveOperation> = {
   level: Level.LongValues,
   stores: false,

@@ -1,4 +1,5 @@
-// Operations that compute a value from the one that is there. What is computed with has to be in one piece.
+// Read-modify-write operations: increment, sum, min, max, append and splice. They work on inline
+// values, and fail with `long-value` on a large collection.
 
 import { latin1FromBytes } from "../../../base/bytes.ts";
 import { type BytesWriter, CodecError } from "../../../base/codec.ts";
@@ -33,10 +34,13 @@ import {
 import { type Answer, failed, type Work } from "../work.ts";
 
 const BEYOND: readonly IncrementOperation["beyond"][] = ["fail", "clamp", "wrap"];
-/** The longest decimal form of a signed 64-bit number. */
+/** Length of the longest signed 64-bit integer in decimal. */
 const INT64_TEXT_LENGTH_MAX = 20;
 
-/** beyond u8: 0 fail, 1 clamp, 2 wrap | expiry | amount i64 | initial i64 | min i64 | max i64 | key | content type */
+/**
+ * Layout: beyond u8 (0 fail, 1 clamp, 2 wrap) | expiry | amount i64 | initial i64 | min i64 | max
+ * i64 | key | content type
+ */
 export const increment: OperationRow<IncrementOperation> = {
   stores: true,
   write(writer, operation) {
@@ -66,7 +70,7 @@ export const increment: OperationRow<IncrementOperation> = {
     let number: bigint | undefined = initial;
     if (isLong(held)) return failed("long-value");
     if (held !== undefined) {
-      // Checked first: much would be decompressed for nothing.
+      // Checking the length first avoids decompressing a large value.
       if (plainLength(held) > INT64_TEXT_LENGTH_MAX) return failed("not-a-number");
       number = int64OfDecimal(plainValue(held));
       if (number === undefined) return failed("not-a-number");
@@ -82,7 +86,7 @@ export const increment: OperationRow<IncrementOperation> = {
   },
 };
 
-/** expiry | operand u64 | key | content type */
+/** Defines an unsigned operation. Layout: expiry | operand u64 | key | content type */
 function unsigned64(
   kind: Unsigned64Operation["kind"],
   combine: (held: bigint, operand: bigint) => bigint,
@@ -129,7 +133,7 @@ function writeBytes(writer: BytesWriter, operation: AppendOperation | SpliceOper
   writer.u32(operation.bytes.length).raw(operation.bytes);
 }
 
-/** expiry | key | content type | u32 length, bytes */
+/** Layout: expiry | key | content type | u32 length, bytes */
 export const append: OperationRow<AppendOperation> = {
   stores: true,
   write(writer, operation) {
@@ -145,7 +149,7 @@ export const append: OperationRow<AppendOperation> = {
   run: (work, operation) => lengthen(work, operation, undefined),
 };
 
-/** expiry | offset u32 | key | content type | u32 length, bytes */
+/** Layout: expiry | offset u32 | key | content type | u32 length, bytes */
 export const splice: OperationRow<SpliceOperation> = {
   stores: true,
   write(writer, operation) {
@@ -173,7 +177,9 @@ export const splice: OperationRow<SpliceOperation> = {
   },
 };
 
-/** Writes the operation's bytes at `from` of the value; undefined: at its end. */
+/**
+ * Writes the operation's bytes at offset `from` of the value, or at its end if `from` is undefined.
+ */
 function lengthen(
   work: Work,
   operation: AppendOperation | SpliceOperation,
@@ -191,7 +197,7 @@ function lengthen(
   const old = plainValue(held);
   const head = old.slice(0, offset).padEnd(offset, "\0");
   const value = head + latin1FromBytes(operation.bytes) + old.slice(end);
-  // V8 keeps a joined string as a tree of its parts until a character is asked for.
+  // Reading a character makes V8 flatten the concatenated string, which is otherwise a rope.
   value.charCodeAt(0);
   return { kind: "length", length, revision: work.change(operation, value, live) };
 }

@@ -251,7 +251,7 @@ function* writeItems(
 
 function sessionIdBytes(id: string): Uint8Array {
   const bytes = bytesFromHex(id);
-  assert(bytes?.length === SESSION_ID_SIZE_BYTES, "a session id has 32 hex digits");
+  assert(bytes?.length === SESSION_ID_SIZE_BYTES, "a session ID must have 32 hex digits");
   return bytes;
 }
 
@@ -320,7 +320,7 @@ export class ImageLoader {
   /** Installs the state. Throws `CodecError`, leaving the target unchanged, if it is incomplete. */
   finish(): void {
     if (this.#lastItem !== Item.End) {
-      throw new CodecError("Cannot load state: it ends too early");
+      throw new CodecError("Cannot load state: the snapshot is truncated");
     }
     this.#target.replace({
       level: this.#level,
@@ -342,7 +342,7 @@ export class ImageLoader {
       ? item === Item.Header
       : rankOf(item) > rankOf(last) && (item === Item.End || isCounted(item, this.#level));
     if (!repeats && !follows) {
-      throw new CodecError(`Cannot load state: item ${item} after ${this.#lastItem}`);
+      throw new CodecError(`Cannot load state: unexpected item ${item} after ${this.#lastItem}`);
     }
     this.#lastItem = item;
     if (last === Item.Record && !repeats) this.#records.appended();
@@ -392,7 +392,9 @@ export class ImageLoader {
       case Item.Items: {
         const key = reader.latin1(reader.u16());
         if (this.#records.restoreItems(key, reader.raw(reader.u32()))) return;
-        throw new CodecError("Cannot load state: items that belong to no long value");
+        throw new CodecError(
+          "Cannot load state: collection items do not match any large collection",
+        );
       }
       case Item.Lease:
         this.#leases.set({
@@ -420,7 +422,7 @@ export class ImageLoader {
         const prepared = readPrepared(reader.raw(reader.u32()).slice(), level);
         const veto = isBinding(prepared.entry) ? readVeto(reader) : undefined;
         if (this.#transactions.prepare({ ...prepared, veto })) return;
-        throw new CodecError("Cannot load state: two transactions have locked a key");
+        throw new CodecError("Cannot load state: two prepared transactions conflict");
       }
       case Item.Committed: {
         const attempt = ATTEMPT.read(reader);
@@ -438,7 +440,7 @@ export class ImageLoader {
     const key = reader.latin1(reader.u16());
     const record = this.#records.get(key);
     if (this.#leases.get(lease) === undefined || record?.revision !== revision) {
-      throw new CodecError("Cannot load state: a lease holds a key, one of them is not there");
+      throw new CodecError("Cannot load state: a leased key has no matching lease or record");
     }
     this.#leases.attach({ key, lease, revision });
   }
@@ -447,7 +449,7 @@ export class ImageLoader {
     this.#level = reader.u8();
     if (this.#level < Level.First || this.#level > READABLE_LEVEL) {
       throw new CodecError(
-        `Cannot load state of level ${this.#level}: ${READABLE_LEVEL} is known`,
+        `Cannot load state of level ${this.#level}: this version supports levels 1 to ${READABLE_LEVEL}`,
       );
     }
     this.#timeMs = reader.integer();
@@ -475,7 +477,7 @@ export class ImageLoader {
       put.revision = wholeNumber(view.getFloat64(revisionAt));
       at = this.#rest(put, revisionAt + 8);
       if (this.#records.append(put) === 0) {
-        throw new CodecError("Cannot load state: its keys do not ascend");
+        throw new CodecError("Cannot load state: keys are not in ascending order");
       }
       if (chunk[at] !== Item.Record) break;
       this.#counts[Item.Record]++;
@@ -502,7 +504,7 @@ export class ImageLoader {
   #checkAscending(revision: number, subIndex: number): void {
     const last = this.#lastChange;
     if (revision < last.revision || (revision === last.revision && subIndex <= last.subIndex)) {
-      throw new CodecError("Cannot load state: its changes do not ascend");
+      throw new CodecError("Cannot load state: history events are not in ascending order");
     }
     this.#lastChange = { revision, subIndex };
   }
@@ -522,7 +524,7 @@ export class ImageLoader {
       case "current": {
         const place = records.find(chunk, keyAt, keyLength);
         if (place === 0 || records.heap.record(place).revision !== revision) {
-          throw new CodecError("Cannot load state: a change is current, its record is not there");
+          throw new CodecError("Cannot load state: a history event refers to a missing record");
         }
         return place;
       }
@@ -537,7 +539,7 @@ export class ImageLoader {
       const written = reader.integer();
       if (written !== counts[item]) {
         throw new CodecError(
-          `Cannot load state: ${counts[item]} items where ${written} were written`,
+          `Cannot load state: found ${counts[item]} items where ${written} were written`,
         );
       }
     }
@@ -545,21 +547,21 @@ export class ImageLoader {
     if (
       sessionCount !== counts[Item.Session] || purgeCount !== counts[Item.Purge] ||
       outcomeCount !== counts[Item.Place] + counts[Item.Key]
-    ) throw new CodecError("Cannot load state: its idempotency table repeats itself");
+    ) throw new CodecError("Cannot load state: the idempotency table has duplicate items");
     const { count, keyCount } = this.#leases;
     if (
       count !== counts[Item.Lease] || keyCount !== counts[Item.LeasedKey] ||
       this.#clearings.all().length !== counts[Item.Clearing]
-    ) throw new CodecError("Cannot load state: its leases or clearings repeat themselves");
+    ) throw new CodecError("Cannot load state: duplicate leases or range deletions");
     const { committedCount, promiseCount } = this.#transactions;
     if (committedCount !== counts[Item.Committed] || promiseCount !== counts[Item.Promise]) {
-      throw new CodecError("Cannot load state: its commits or promises repeat themselves");
+      throw new CodecError("Cannot load state: duplicate commit records or abort markers");
     }
   }
 }
 
 function cutOff(): CodecError {
-  return new CodecError("Cannot load state: a chunk ends within a record");
+  return new CodecError("Cannot load state: a chunk ends in the middle of a record");
 }
 
 function readOutcome(reader: BytesReader): RememberedOutcome {

@@ -50,7 +50,7 @@ export const LONG_MARK: LongMark = { long: "" };
 
 /** Returns `value`, and asserts that it is not a collection marker. */
 export function wholeValue(value: StoredValue): WholeValue {
-  assert(!isLong(value), "a long value is read by its items");
+  assert(!isLong(value), "a collection marker must not be read as an inline value");
   return value;
 }
 
@@ -107,7 +107,7 @@ export function plainBytes({ zstd, plainLength, plainChecksum }: CompressedBytes
   const plain = zstdDecompressSync(zstd, { maxOutputLength: plainLength });
   assert(
     plain.length === plainLength && crc32(plain) === plainChecksum,
-    "a compressed value decompresses to what was compressed",
+    "a decompressed value must match its length and checksum",
   );
   return plain;
 }
@@ -136,7 +136,7 @@ export function writeCommandValue(writer: BytesWriter, value: CommandValue): voi
 
 function checkCodec(codec: number): void {
   if (codec !== ZSTD) {
-    throw new CodecError(`Cannot read value codec ${codec}: it is not known here`);
+    throw new CodecError(`Cannot read value: unknown codec ${codec}`);
   }
 }
 

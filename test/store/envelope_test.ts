@@ -109,7 +109,7 @@ Deno.test("decodeEnvelope() refuses a newer level and value codecs that it does 
   };
   assertThrows(() => decodeEnvelope(changed(0, 99)), CodecError, "entry of level 99");
   assertThrows(() => decodeEnvelope(changed(3, 1)), CodecError, "reserved");
-  assertThrows(() => decodeEnvelope(changed(bytes.length - 6, 2)), CodecError, "value codec 2");
+  assertThrows(() => decodeEnvelope(changed(bytes.length - 6, 2)), CodecError, "unknown codec 2");
 });
 
 Deno.test("encodeEnvelope() throws CodecError where a field does not fit, and works afterwards", () => {

@@ -138,7 +138,7 @@ Deno.test("an image whose lease holds a key that is not there is refused", () =>
   const at = bytes.length - 1 - 9 * 8 - 1;
   assertEquals(String.fromCharCode(bytes[at]), "b");
   bytes[at] = "c".charCodeAt(0);
-  assertThrows(() => loaded(chunks), CodecError, "a lease holds a key");
+  assertThrows(() => loaded(chunks), CodecError, "a leased key has no matching lease");
 });
 
 Deno.test("a comparison can ask whether any key has a prefix", () => {

@@ -30,7 +30,7 @@ export function heldWithoutRecord(revision: Revision): Held {
 
 /** Returns the record that a `get` read, in a transaction without an idempotency key. */
 export function recordRead(result: TxnOperationResult): RecordView | undefined {
-  assert(result.kind === "get" && !result.omitted, "only a replay omits records");
+  assert(result.kind === "get" && !result.omitted, "only a replayed result may omit records");
   return result.record;
 }
 

@@ -52,7 +52,7 @@ export function writeExpiry(writer: BytesWriter, expiry: Expiry): void {
   if (expiry.kind === "at") writer.integer(expiry.timeMs);
   if (expiry.kind === "lease") writer.integer(expiry.lease);
   if (expiry.kind !== "after") return;
-  if (expiry.ttlMs === 0) throw new CodecError("Cannot encode a time to live of 0");
+  if (expiry.ttlMs === 0) throw new CodecError("Cannot encode a TTL of 0");
   writer.integer(expiry.ttlMs);
 }
 
@@ -75,7 +75,9 @@ export function readExpiry(reader: BytesReader): Expiry {
 }
 
 export function writeInt64(writer: BytesWriter, number: bigint): void {
-  if (number < INT64_MIN || number > INT64_MAX) throw new CodecError(`Cannot encode ${number}`);
+  if (number < INT64_MIN || number > INT64_MAX) {
+    throw new CodecError(`Cannot encode ${number}: it is not a signed 64-bit integer`);
+  }
   writeUint64(writer, BigInt.asUintN(64, number));
 }
 

@@ -108,7 +108,7 @@ function readPrevious(reader: BytesReader, flags: number): Replaced {
 
 function readFlags(reader: BytesReader, known: number): number {
   const flags = reader.u8();
-  if ((flags & ~known) !== 0) throw new CodecError(`Cannot read result: its flags are ${flags}`);
+  if ((flags & ~known) !== 0) throw new CodecError(`Cannot read result: unknown flags ${flags}`);
   return flags;
 }
 

@@ -64,7 +64,7 @@ const BY_CODE = Object.values(FORMS) as readonly Form<CommandResult>[];
 export function writeResult(writer: BytesWriter, result: CommandResult): void {
   const name = result.kind === "txn" && isExtended(result.results) ? "extended" : result.kind;
   const code = NAMES.indexOf(name);
-  assert(code >= 0, `${result.kind} is no outcome`);
+  assert(code >= 0, `a result of kind ${result.kind} must not be cached`);
   writer.u8(code);
   BY_CODE[code].write(writer, result);
 }

@@ -176,7 +176,7 @@ export class EntryGatherer {
       copyRange(bytes, start, end, entry, at);
       at += end - start;
     }
-    assert(at === this.#sizeBytes, "an entry holds what it has admitted");
+    assert(at === this.#sizeBytes, "an entry must contain exactly the admitted writes");
     return entry;
   }
 }
@@ -214,7 +214,7 @@ export class ChangeCursor {
     if (this.end === bytes.length) return false;
     this.start = this.end + LENGTH_SIZE_BYTES;
     this.end = this.start + u32At(bytes, this.end);
-    assert(this.end <= bytes.length, "a shared entry holds all of its changes");
+    assert(this.end <= bytes.length, "a write must not extend past the end of its batched entry");
     return true;
   }
 
@@ -302,5 +302,5 @@ export function* envelopesOf(entry: Uint8Array): Generator<Uint8Array, void> {
   const changes = changesOf(entry);
   let left = countOfShared(entry);
   for (; changes.next(); left--) yield changes.envelope;
-  assert(left === 0, "a shared entry holds as many changes as it says");
+  assert(left === 0, "a batched entry must contain the declared number of writes");
 }

@@ -79,7 +79,7 @@ const SORTED_SET: Layout = {
     const scores = new Map(
       listOf(document).map((pair) => {
         const [member, score] = listOf(pair);
-        if (typeof score !== "number") throw new TypeError("no score");
+        if (typeof score !== "number") throw new TypeError("expected a numeric score");
         return [textOf(member, bytesOf), bytesOfScore(score)];
       }),
     );

@@ -98,7 +98,7 @@ export class LongValues {
   /** Returns the key's collection for writing, copying it first if it is shared. */
   #own(key: Key): LongValue {
     const value = this.#values.get(key);
-    assert(value !== undefined, "the lists of a long value are there");
+    assert(value !== undefined, "a large collection must have lists");
     return value.moment >= this.#moment ? value : this.#replace(key, value, this.#moment);
   }
 
@@ -115,7 +115,7 @@ export class LongValues {
   /** Returns an immutable view of the key's current lists. */
   freeze(key: Key): Lists {
     const value = this.#values.get(key);
-    assert(value !== undefined, "the lists of a long value are there");
+    assert(value !== undefined, "a large collection must have lists");
     this.#replace(key, value, nextMoment());
     return value.lists;
   }
@@ -147,7 +147,7 @@ export class LongValues {
     this.delete(to);
     this.keeper?.beforeEnd(from);
     const value = this.#values.get(from);
-    assert(value !== undefined, "what is moved is there");
+    assert(value !== undefined, "the source of a move must be a large collection");
     this.#values.delete(from);
     this.#values.set(to, value);
   }

@@ -46,10 +46,10 @@ const wordBytes = new Uint8Array(words.buffer);
  * Encodes `MILLISECONDS-SEQUENCE` as bytes that sort in ID order. Throws `TypeError` if invalid.
  */
 export function bytesOfId(id: unknown): string {
-  if (typeof id !== "string" || !ID.test(id)) throw new TypeError("no id");
+  if (typeof id !== "string" || !ID.test(id)) throw new TypeError("expected a stream ID");
   id.split("-").forEach((digits, i) => {
     const number = BigInt(digits);
-    if (number >= 2n ** 64n) throw new TypeError("no id");
+    if (number >= 2n ** 64n) throw new TypeError("a stream ID part exceeds 64 bits");
     words.setBigUint64(i * NUMBER_SIZE_BYTES, number);
   });
   return latin1FromRange(wordBytes, 0, ID_SIZE_BYTES);
@@ -211,17 +211,17 @@ function write(
 
 function countOf(value: unknown): number {
   if (Number.isSafeInteger(value) && value as number >= 0) return value as number;
-  throw new TypeError("no count");
+  throw new TypeError("expected a non-negative integer");
 }
 
 function read(document: unknown, bytesOf: Quote): Pair[][] {
   const { entries = [], fields = [], last, added, deleted, groups = {}, ...others } = membersOf(
     document,
   );
-  if (Object.keys(others).length > 0) throw new TypeError("no stream");
+  if (Object.keys(others).length > 0) throw new TypeError("unknown field in a stream");
   const textsOf = (value: unknown) =>
     listOf(value).map((text) => {
-      if (typeof text !== "string") throw new TypeError("no text");
+      if (typeof text !== "string") throw new TypeError("expected a JSON string");
       return bytesOf(text);
     });
   const fieldLists = listOf(fields).map(textsOf);
@@ -230,7 +230,7 @@ function read(document: unknown, bytesOf: Quote): Pair[][] {
     const own = fieldLists[countOf(place)];
     const values = textsOf(rest);
     if (own === undefined || own.length === 0 || own.length !== values.length) {
-      throw new TypeError("no entry");
+      throw new TypeError("malformed stream entry");
     }
     return [bytesOfId(id), own.map((name, i) => sizedText(name) + sizedText(values[i])).join("")];
   });

@@ -211,7 +211,10 @@ export class RecordHeap {
 
   #begin(sizeBytes: number): number {
     const number = this.#unused.pop() ?? this.#pages.length;
-    assert(number < PAGES_MAX, "a partition has pages left: admission keeps it from filling them");
+    assert(
+      number < PAGES_MAX,
+      "a partition must have free pages: admission rejects writes before they run out",
+    );
     this.#pages[number] = this.#newPage(sizeBytes);
     this.#liveBytes[number] = 0;
     this.#pins[number] = 0;

@@ -52,7 +52,9 @@ const REMOVAL = 0x8000;
 /** Throws `CodecError` on a key that is too long. Leaders never propose such a key. */
 export function checkKeyLength(length: number): void {
   if (length > KEY_SIZE_BYTES_MAX) {
-    throw new CodecError(`Cannot store a key of ${length} bytes: at most ${KEY_SIZE_BYTES_MAX}`);
+    throw new CodecError(
+      `Cannot store a key of ${length} bytes: the maximum is ${KEY_SIZE_BYTES_MAX}`,
+    );
   }
 }
 

@@ -509,7 +509,7 @@ export class Records {
   removeFound(kind: "delete" | "expire", revision: Revision): Place {
     const hash = probe.hash();
     const slot = this.#slotOf(hash);
-    assert(slot !== NO_SLOT, "what is removed exists");
+    assert(slot !== NO_SLOT, "a key must exist to be removed");
     const place = this.#places.get(slot);
     this.#forgetDue(place);
     this.#endLists(place);

@@ -187,7 +187,7 @@ export class SlotOrder {
     const at = this.#leafFor(key);
     const leaf = this.#own(at);
     const place = this.#placeIn(leaf, key);
-    assert(this.#found, "what is removed is in the order");
+    assert(this.#found, "a key must be in the ordered index to be removed");
     const count = leaf[COUNT]--;
     leaf.copyWithin(SLOTS + place, SLOTS + place + 1, SLOTS + count);
     leaf.copyWithin(HINTS + place, HINTS + place + 1, HINTS + count);

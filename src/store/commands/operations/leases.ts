@@ -19,13 +19,13 @@ const common = {
 export const grant: OperationRow<GrantOperation> = {
   ...common,
   write(writer, { key, ttlMs }) {
-    if (ttlMs === 0) throw new CodecError("Cannot encode a time to live of 0");
+    if (ttlMs === 0) throw new CodecError("Cannot encode a TTL of 0");
     writer.integer(ttlMs);
     writeKey(writer, key);
   },
   read(reader) {
     const ttlMs = reader.integer();
-    if (ttlMs === 0) throw new CodecError("Cannot read a lease without a time to live");
+    if (ttlMs === 0) throw new CodecError("Cannot read a lease with a TTL of 0");
     return { kind: "grant", key: readKey(reader), ttlMs };
   },
   run({ overlay }, operation) {

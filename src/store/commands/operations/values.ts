@@ -45,7 +45,9 @@ export const increment: OperationRow<IncrementOperation> = {
   stores: true,
   write(writer, operation) {
     const { amount, initial = 0n, min = INT64_MIN, max = INT64_MAX, beyond } = operation;
-    if (min > max) throw new CodecError(`Cannot encode an increment between ${min} and ${max}`);
+    if (min > max) {
+      throw new CodecError(`Cannot encode an increment: min ${min} exceeds max ${max}`);
+    }
     writer.u8(beyond === undefined ? 0 : BEYOND.indexOf(beyond));
     writeExpiry(writer, operation.expiry ?? KEEP);
     for (const number of [amount, initial, min, max]) writeInt64(writer, number);
@@ -94,7 +96,9 @@ function unsigned64(
   return {
     stores: true,
     write(writer, { key, operand, contentType, expiry = KEEP }) {
-      if (operand < 0n || operand > UINT64_MAX) throw new CodecError(`Cannot encode ${operand}`);
+      if (operand < 0n || operand > UINT64_MAX) {
+        throw new CodecError(`Cannot encode ${operand}: it is not an unsigned 64-bit integer`);
+      }
       writeExpiry(writer, expiry);
       writeUint64(writer, operand);
       writeKey(writer, key);

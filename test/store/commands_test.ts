@@ -51,12 +51,16 @@ Deno.test("a transaction has no more operations and comparisons than an entry ma
   const many = (length: number) => Array.from({ length }, () => increment("n"));
   encode(txn(many(TXN_OPERATIONS_MAX), { else: many(TXN_OPERATIONS_MAX) }))();
   const beyond = TXN_OPERATIONS_MAX + 1;
-  assertThrows(encode(txn(many(beyond))), CodecError, `then of ${beyond}`);
+  assertThrows(encode(txn(many(beyond))), CodecError, `then of length ${beyond}`);
   const compares = (length: number) =>
     Array.from({ length }, () => ({ target: "exists", key: "n", exists: true }) as const);
   encode(txn(many(1), { compares: compares(TXN_COMPARES_MAX) }))();
   const more = compares(TXN_COMPARES_MAX + 1);
-  assertThrows(encode(txn(many(1), { compares: more })), CodecError, `compares of ${more.length}`);
+  assertThrows(
+    encode(txn(many(1), { compares: more })),
+    CodecError,
+    `compares of length ${more.length}`,
+  );
 });
 
 Deno.test("an operation that fails undoes the others, or leaves its error among their results", () => {

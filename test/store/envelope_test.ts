@@ -114,7 +114,7 @@ Deno.test("decodeEnvelope() refuses a newer level and value codecs that it does 
 
 Deno.test("encodeEnvelope() throws CodecError where a field does not fit, and works afterwards", () => {
   const encode = (command: Envelope["command"]) => () => encodeEnvelope({ timeMs: 0, command });
-  assertThrows(encode(put("k".repeat(4097))), CodecError, "key of 4097");
+  assertThrows(encode(put("k".repeat(4097))), CodecError, "key of length 4097");
   assertThrows(encode(put("k", "v", { contentType: "t".repeat(256) })), CodecError, "content type");
   const operations = Array.from(
     { length: TXN_OPERATIONS_MAX + 1 },

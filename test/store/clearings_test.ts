@@ -1,4 +1,4 @@
-// Ranges that are cleared in steps: what was there before goes, what came later stays, whichever leader goes on.
+// Tests incremental range deletion across concurrent writes, snapshots and leader changes.
 
 import { assertEquals } from "@std/assert";
 import fc from "fast-check";
@@ -25,7 +25,7 @@ Deno.test("a clearing removes exactly what its range held before it, through ima
       assertEquals(result, { kind: "clearing", id });
       for (const { key, limit, reload } of steps) {
         if (driver.store.isClearing) {
-          // What is replaced before its turn is not deleted by the clearing.
+          // A key that is overwritten before the deletion reaches it survives.
           if (doomed.has(key) && driver.store.get(key)?.revision as number < id) doomed.delete(key);
         }
         driver.put(key, "new");

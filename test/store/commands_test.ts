@@ -1,5 +1,5 @@
-// Extended transactions by example: their limits, what is undone, what a replay answers, and what 1,000 operations
-// leave in an image. What single operations compute is compared with a model in model_test.ts.
+// Example-based tests of extended transactions: limits, rollback, replay and snapshots.
+// `model_test.ts` checks the individual operations against a reference model.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { CodecError } from "../../src/base/codec.ts";
@@ -99,7 +99,7 @@ Deno.test("a transaction that goes beyond a limit of its entry fails whole, also
   check([range], { rangeKeysMax: 3 }, "txn");
   check([range], { rangeKeysMax: 2 }, "range-too-large");
   const appended = [append("a", new Uint8Array(5)), append("a", new Uint8Array(5))];
-  // 10 read and 15 written, then 15 and 20.
+  // The first append reads 10 bytes and writes 15. The second reads 15 and writes 20.
   check(appended, { workSizeBytesMax: 60 }, "txn");
   check(appended, { workSizeBytesMax: 59 }, "txn-too-large");
   const got: TxnOperation[] = [{ kind: "get", key: "a" }, { kind: "get", key: "b" }];

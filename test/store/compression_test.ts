@@ -1,5 +1,5 @@
-// Compressed values in the state machine (RULES 24): conditions and comparisons see plain bytes, images keep
-// frames as they are, state hashes do not depend on them.
+// Tests compressed values in the state machine: comparisons use the uncompressed bytes, snapshots
+// preserve the zstd frames, and state hashes ignore them (invariant: compression-is-transparent).
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { crc32, zstdCompressSync } from "node:zlib";
@@ -88,7 +88,7 @@ Deno.test("a frame that does not hold what it should is never served", () => {
 Deno.test("an entry with an unknown codec, or of an impossible length, is refused", () => {
   const encoded = encodeEnvelope({ timeMs: 0, command: put("k", compressed(utf8Bytes("abcabc"))) });
   const text = "text/plain";
-  const offset = 12 + 1 + 8 + 2 + 1 + 1 + text.length; // header, condition, ttl, key, content type
+  const offset = 12 + 1 + 8 + 2 + 1 + 1 + text.length; // Skips the header, condition, TTL, key and content type.
   assertEquals(encoded[offset], 1);
   for (const [at, byte] of [[offset, 2], [offset + 1, 0xff]]) {
     const damaged = encoded.slice();

@@ -1,4 +1,4 @@
-// The entry envelope: round trips, refusal of what does not fit, and bytes that no encoder made.
+// Tests the log entry codec: round trips, invalid fields, and fuzzed input.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import fc from "fast-check";
@@ -18,7 +18,9 @@ const anyEnvelope: fc.Arbitrary<Envelope> = fc.record({
   command: anyCommand(anyVocabulary),
 }) as fc.Arbitrary<Envelope>;
 
-/** As plain data: views become arrays, absent and undefined fields are the same. */
+/**
+ * Normalizes a value for comparison: byte views become arrays, and undefined fields are dropped.
+ */
 function plain(value: unknown): unknown {
   return JSON.parse(JSON.stringify(
     value,
@@ -121,7 +123,7 @@ Deno.test("encodeEnvelope() throws CodecError where a field does not fit, and wo
     () => ({ kind: "get" as const, key: "k" }),
   );
   assertThrows(encode({ kind: "txn", compares: [], then: operations, else: [] }), CodecError);
-  // What the decoder would refuse must never enter a log, or no replica could apply it.
+  // An entry that the decoder rejects must never be logged, because no replica could apply it.
   for (const ttlMs of [0, -1, 0.5, NaN, Infinity, 2 ** 53]) {
     assertThrows(encode(put("k", "v", { ttlMs })), CodecError);
     assertThrows(encode({ kind: "touch", key: "k", ttlMs }), CodecError);

@@ -1,4 +1,4 @@
-// A watch history that is shortened by an entry of the log, and what watchers, images and hashes make of it.
+// Tests `trimHistory` entries, and their effect on memory and on watchers' positions.
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";

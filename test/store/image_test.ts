@@ -1,4 +1,4 @@
-// Images of a state: the same bytes for the same state, whole after loading, refused when damaged.
+// Tests the snapshot codec: deterministic bytes, complete round trips, and rejection of corruption.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import fc from "fast-check";
@@ -8,7 +8,7 @@ import { InvariantError } from "../../src/base/assert.ts";
 import { ImageLoader, Store } from "../../src/store/mod.ts";
 import { bareKey, Driver, imageOf, inSession, loaded, put, testSeed } from "./support.ts";
 
-/** A state with something of everything. */
+/** Builds a state with records, TTLs, sessions, idempotency keys and history events. */
 function variedDriver(keys: number): Driver {
   const driver = new Driver();
   for (let i = 0; i < keys * 3; i++) {
@@ -57,7 +57,7 @@ Deno.test("a state that was loaded finds each of many keys, and no other", () =>
   const driver = new Driver();
   for (let i = 0; i < keys; i++) driver.put(`key-${i * 7919 % keys}`, `value ${i}`);
   const image = imageOf(driver.store);
-  // As a node loads it, and with a guess that is far too low.
+  // Loads once with an accurate size hint, as a node does, and once without a hint.
   for (const sizeBytes of [image.reduce((sum, { length }) => sum + length, 0), 0]) {
     const store = new Store();
     const loader = new ImageLoader(store, sizeBytes);

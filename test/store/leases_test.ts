@@ -1,5 +1,5 @@
-// Leases and the steps of partition time, by example: what ends when, and what a new leader's clock does not do.
-// Single operations are compared with a model in model_test.ts.
+// Example-based tests of lease expiry, and of steady time across a new leader's clock step.
+// `model_test.ts` checks the individual lease operations against a reference model.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { CodecError } from "../../src/base/codec.ts";
@@ -81,7 +81,7 @@ Deno.test("the step of a new leader's clock ends no lease and forgets no outcome
   const write = txn({ kind: "increment", key: "n", amount: 1n, contentType });
   const first = driver.apply(write, 1000, bareKey("once"));
   const inOrder = driver.apply(write, 1000, inSession(1, 1));
-  // The clocks were ten minutes behind, were put right, and then the leader died.
+  // The clocks were ten minutes behind and were corrected, and then the leader failed.
   driver.term = 2;
   const later = 1000 + 10 * MINUTE_MS;
   assertEquals(driver.apply(write, later, bareKey("once")), { ...first, replayed: true });
@@ -92,7 +92,7 @@ Deno.test("the step of a new leader's clock ends no lease and forgets no outcome
   assert(driver.store.get("a") !== undefined);
   driver.advance(later + 100);
   assertEquals(driver.store.get("a"), undefined);
-  // Within a term all of its time counts.
+  // Within one term, all elapsed time counts as steady time.
   assert(!driver.apply(write, later + 5 * MINUTE_MS, bareKey("once")).replayed);
 });
 
@@ -105,7 +105,7 @@ Deno.test("below their level steps count as before, and images have no room for 
   assert(!driver.apply(write, 10 * MINUTE_MS, bareKey("once")).replayed);
   assertEquals(loaded(before).level, Level.Commands);
   driver.apply({ kind: "level", level: Level.Leases });
-  // The store that loaded the image knows of no earlier term, and still both go on alike.
+  // The store loaded from the snapshot does not know the earlier term, but must not diverge.
   const twin = new Driver();
   twin.store = loaded(imageOf(driver.store));
   twin.index = driver.index;
@@ -134,7 +134,7 @@ Deno.test("what a lease holds is bounded, and so are leases", () => {
 Deno.test("an image whose lease holds a key that is not there is refused", () => {
   const chunks = imageOf(leased().store);
   const bytes = chunks[0];
-  // The last leased key is "b", before the end with its nine counts.
+  // The last leased key is "b". The end item with its nine counts follows it.
   const at = bytes.length - 1 - 9 * 8 - 1;
   assertEquals(String.fromCharCode(bytes[at]), "b");
   bytes[at] = "c".charCodeAt(0);

@@ -1,5 +1,5 @@
-// The feature level of a partition's state: moved by its log alone, kept in images and in the state hash, and
-// nothing to be seen of it before it is raised.
+// Tests the feature level of a partition's state, which only its log changes, and which snapshots
+// and the state hash include.
 
 import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert";
 import { CodecError } from "../../src/base/codec.ts";

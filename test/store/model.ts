@@ -1,5 +1,6 @@
-// A naive second writing of the state machine, to test the real one against: plain maps and arrays,
-// sorted whenever order matters, nothing bounded or shared. Kept apart from src/store on purpose.
+// Naive reference model of the state machine, for differential tests. It uses plain maps and
+// arrays, sorts on demand, and has no memory limits or sharing. It deliberately does not reuse the
+// store's logic.
 
 import { latin1FromBytes } from "../../src/base/bytes.ts";
 import { plainValue, type StoredValue, storedValueOf } from "../../src/store/value.ts";
@@ -44,7 +45,7 @@ export class Model {
   readonly #sessions = new Map<string, ModelSession>();
   #index = 0;
 
-  /** `isFirst`: of its term. The time that such an entry adds does not count for what was there before. */
+  /** Applies a command. If it `isFirst` in its term, the time that it adds is a clock step. */
   apply(
     index: number,
     command: Command,
@@ -115,7 +116,7 @@ export class Model {
     return record !== undefined && this.#isLive(record) ? this.leases.shown(record) : undefined;
   }
 
-  /** Live records in [start, end), in byte order. */
+  /** Returns the live records of [start, end) in byte order. */
   scan(start: string, end: string | undefined): RecordView[] {
     return [...this.records.values()]
       .filter((one) =>
@@ -125,7 +126,7 @@ export class Model {
       .map((record) => this.leases.shown(record));
   }
 
-  /** The history as it is shown now. */
+  /** Returns the history as watchers currently see it, with the expiry of leased keys filled in. */
   shownEvents(): WatchEvent[] {
     return this.events.map((event) =>
       this.records.get(event.key)?.revision === event.revision && event.kind === "put"

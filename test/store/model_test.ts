@@ -1,5 +1,5 @@
-// Random logs, applied by the real state machine and by the naive model of model.ts; and replicas of the
-// same log, some of which went through an image on the way.
+// Differential tests on random logs: the store against the reference model in `model.ts`, and
+// against replicas that load snapshots along the way.
 
 import { assert, assertEquals } from "@std/assert";
 import fc from "fast-check";
@@ -8,7 +8,7 @@ import type { Command, Idempotency, WatchEvent } from "../../src/store/mod.ts";
 import { Model } from "./model.ts";
 import { anyCommand, Driver, inSession, testSeed } from "./support.ts";
 
-// Few keys, revisions and instants, so that they meet.
+// Keys, revisions and times come from small sets, so that commands interact.
 const key = fc.constantFrom("a", "b", "c", "d", "\x00", "\xff", "ab", "b\x80");
 const command = anyCommand({
   key,
@@ -42,7 +42,7 @@ interface Step {
   readonly command: Command;
   readonly idempotency: Idempotency | undefined;
   readonly elapsedMs: number;
-  /** Another leader has written it. */
+  /** Whether a new leader wrote this entry. */
   readonly elects: boolean;
   readonly reload: boolean;
   readonly start: string;
@@ -55,7 +55,7 @@ const step: fc.Arbitrary<Step> = fc.record({
   elapsedMs: fc.oneof(
     { weight: 10, arbitrary: fc.nat(5) },
     { weight: 1, arbitrary: fc.constantFrom(100_000, 299_999, 300_000, 900_000) },
-    { weight: 1, arbitrary: fc.constant(-50) }, // a leader's clock behind the state's
+    { weight: 1, arbitrary: fc.constant(-50) }, // The leader's clock is behind partition time.
   ),
   elects: fc.nat(9).map((n) => n === 0),
   reload: fc.nat(9).map((n) => n === 0),
@@ -96,7 +96,7 @@ Deno.test("Store answers every log as the naive model does", () => {
     assertEquals(plain(events), plain(model.shownEvents()));
   });
   fc.assert(property, { seed: testSeed(), numRuns: 150 });
-  // The generators must reach every outcome, or the comparison shows less than it seems to.
+  // The generators must reach every kind of result, or the test would be weaker than it looks.
   for (
     const label of [
       "put",

@@ -1,4 +1,4 @@
-// Idempotency keys, sessions and leases belong to owners, who divide a partition's bounded tables.
+// Tests that idempotency keys, sessions and leases are scoped to owners, who share the quotas.
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
@@ -51,7 +51,7 @@ for (const [kind, named] of Object.entries(KINDS)) {
     assertEquals(write(before, by(A, named())), "replayed");
     assertEquals(write(before, by(B, named(2))), "put");
 
-    // The retry passes through a node that has not heard of the new level yet.
+    // The retry goes through a node that has not learned of the new level yet.
     const after = new Driver(Level.Owners);
     write(after, by(A, named()));
     assertEquals([write(after, named()), write(after, named(2))], ["replayed", "put"]);

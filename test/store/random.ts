@@ -1,7 +1,6 @@
-// Small numbers from a seed, for tests of the store's tables.
-// Source: mulberry32 (Tommy Ettinger).
+// Seeded random number generator (mulberry32, by Tommy Ettinger) for tests of the store's tables.
 
-/** Returns a function that draws a whole number below the one it is given. */
+/** Returns a function that draws an integer in [0, below). */
 export function generator(seed: number): (below: number) => number {
   return (below) => {
     seed = (seed + 0x6d2b79f5) | 0;

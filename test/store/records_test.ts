@@ -1,5 +1,5 @@
-// The records in their pages against a plain map, while pages are cleaned and used again: what a clone shows never
-// changes, and memory follows what is kept.
+// Randomized tests of `Records` against a plain map, while pages are compacted and recycled. Clones
+// must never change, and memory must stay proportional to the live data.
 
 import { assert, assertEquals, AssertionError, assertThrows } from "@std/assert";
 import { CodecError } from "../../src/base/codec.ts";
@@ -23,7 +23,7 @@ function viewsOf(records: Records, start = "", end?: string, reverse = false): R
   }
 }
 
-/** A comparison that does not print megabytes when it fails. */
+/** Compares records without printing megabytes of values on a failure. */
 function assertSame(actual: readonly RecordView[], expected: readonly RecordView[], what: string) {
   assertEquals(actual.length, expected.length, what);
   for (let i = 0; i < actual.length; i++) {
@@ -70,7 +70,7 @@ for (const { name, keys, steps, valueMax } of SHAPES) {
         const record = {
           key,
           value: text.slice(from, from + random(valueMax)),
-          // More than have numbers.
+          // There are more content types than the 255 that can be interned.
           contentType: `type/${random(400)}`,
           revision,
           createRevision: known?.createRevision ?? revision,
@@ -86,7 +86,7 @@ for (const { name, keys, steps, valueMax } of SHAPES) {
       if (clones.length > 0 && random(steps / 40 | 0) === 0) {
         const [clone] = clones.splice(random(clones.length), 1);
         assertSame(viewsOf(clone.records), clone.expected, "a clone");
-        // Most are released; what is not must do no harm.
+        // Most clones are released. An unreleased clone must be harmless.
         if (random(3) > 0) clone.records.heap.release();
       }
       if (random(steps / 100 | 0) > 0) continue;
@@ -101,7 +101,7 @@ for (const { name, keys, steps, valueMax } of SHAPES) {
     assertSame(viewsOf(records), sorted(model), "all records");
     for (const clone of clones) assertSame(viewsOf(clone.records), clone.expected, "a late clone");
     const { heldBytes, liveBytes } = records.heap;
-    // A fifth of what lives, the open pages, and what is not worth cleaning.
+    // The bound allows for the tolerated garbage (20%, or a fixed minimum) and the open pages.
     assert(heldBytes < liveBytes * 1.25 + 3e6, `${heldBytes} bytes hold ${liveBytes}`);
   });
 }
@@ -114,7 +114,7 @@ Deno.test("Records that were only removed from give the room back by tidying, in
     records.set({ ...common, key: `k${i}`, revision: i, createRevision: i });
   }
   const before = records.heap.heldBytes;
-  // One of ten on each page: less than replacing cleans for.
+  // Removing one record in ten stays below the threshold of write-driven compaction.
   for (let i = 10; i <= 20_000; i += 10) records.remove(`k${i}`, "delete", 30_000);
   assert(records.heap.heldBytes >= before);
   let steps = 0;
@@ -167,7 +167,7 @@ for (const together of [false, true]) {
     const wanted = { slot: 0 };
     const table = new KeyTable((slot) => slot === wanted.slot);
     const random = generator(testSeed());
-    // Half of them share one hash, the others its first bits.
+    // Half of the keys have the same hash, and the others share its high bits.
     const hashes = Uint32Array.from(
       { length: 6000 },
       (_, slot) => slot % 2 === 0 ? 0xabcdef01 : 0xabcde000 | random(4096),

@@ -1,5 +1,5 @@
-// The rules that correctness hangs on, a test per clause: outcomes of retried writes, logical expiry,
-// watch history, range deletes.
+// Tests the state machine's invariants, one clause per test: idempotent retries, logical expiry,
+// the watch history and range limits. Each test name starts with the name of its invariant.
 
 import { assert, assertEquals } from "@std/assert";
 import { utf8Bytes } from "../../src/base/bytes.ts";
@@ -15,7 +15,7 @@ import { Dedupe } from "../../src/store/dedupe.ts";
 import type { Command, CommandResult, Idempotency, WatchEvent } from "../../src/store/mod.ts";
 import { bareKey, Driver, imageOf, inSession, loaded, put, type PutExtra } from "./support.ts";
 
-// --------------------------------------------------------------------- sessions and keys (16, 17)
+// ------------------------------------------------------------------- sessions and idempotency keys
 
 Deno.test("16: an outcome at or below acknowledged-through is dropped when that is applied", () => {
   const driver = new Driver();
@@ -95,7 +95,7 @@ Deno.test("16: a table full of live outcomes refuses, forgets none, and takes ag
   assertEquals(admits(dedupe, bareKey("k0"), 299_999), "replay");
   assertEquals(admits(dedupe, bareKey("one too many"), 300_000), "new");
   assertEquals(dedupe.outcomeCount < few.outcomes, true);
-  assertEquals(admits(dedupe, bareKey("k199", 2), 300_000), "new"); // past, though not purged yet
+  assertEquals(admits(dedupe, bareKey("k199", 2), 300_000), "new"); // The key has expired, but has not been purged yet.
 });
 
 Deno.test("16: the table is bounded in bytes", () => {
@@ -282,7 +282,7 @@ Deno.test("17: the table is in snapshots and in the state hash", () => {
   assertEquals(keyed.apply(put("a", "1"), 0, bareKey("k")).replayed, true);
 });
 
-// ------------------------------------------------------------------------------------ expiry (19)
+// ------------------------------------------------------------------------------------------ expiry
 
 Deno.test("18: partition time never runs back, whatever a leader writes", () => {
   const driver = new Driver();
@@ -403,7 +403,7 @@ Deno.test("19: the longest ttl still makes an expiry that snapshots carry", () =
   assertEquals(driver.store.get("a")?.expiresAtMs, Number.MAX_SAFE_INTEGER);
 });
 
-// ------------------------------------------------------------------------------------- watch (22)
+// ----------------------------------------------------------------------------------- watch history
 
 Deno.test("22: positions are (revision, sub-index), and no event after one is left out", () => {
   const driver = new Driver();
@@ -427,7 +427,9 @@ Deno.test("22: positions are (revision, sub-index), and no event after one is le
   assertEquals(driver.store.eventsAfter(between, 1e6), all.slice(next));
 });
 
-/** Checks that each kept position resumes without a gap, and each dropped one is told so. */
+/**
+ * Asserts that retained positions resume without a gap, and that dropped positions are reported.
+ */
 function assertNoGap(driver: Driver, everything: readonly WatchEvent[]): void {
   const { history } = driver.store.freeze();
   const kept = driver.store.eventsAfter(history.floor, 1e9)!;
@@ -484,7 +486,7 @@ Deno.test("22: a watch goes on over a snapshot taken on another replica", () => 
   assertEquals(driver.store.eventsAfter(position, 100), before);
 });
 
-// -------------------------------------------------------------------------------------- range (23)
+// ------------------------------------------------------------------------------------------ ranges
 
 Deno.test("23: over the range limit the whole transaction fails when applied, and nothing is done", () => {
   const driver = new Driver();
@@ -503,7 +505,7 @@ Deno.test("23: over the range limit the whole transaction fails when applied, an
   driver.apply({ kind: "delete", key: "{t}1" });
   const { result } = driver.apply(clear);
   assert(result.kind === "txn");
-  // An expired key neither counts against the limit nor is it deleted: the reaper's event is due.
+  // An expired key is neither counted against the limit nor deleted. The reaper removes it.
   assertEquals(result.results[1], { kind: "deleteRange", deletedCount: TXN_RANGE_KEYS_MAX - 1 });
   assertEquals(driver.store.size, 1);
   driver.apply({ kind: "expire", limit: 10 });

@@ -1,4 +1,4 @@
-// Entries of many changes: each does what it would do in an entry of its own, and no entry names a key twice.
+// Tests batched entries: each write behaves as in a separate entry, and no entry names a key twice.
 
 import { assert, assertEquals } from "@std/assert";
 import { entriesOf as joined } from "../../src/replica/entries.ts";
@@ -32,7 +32,7 @@ interface Change {
   readonly command: Command;
 }
 
-/** Envelopes one after the other, each after its length. */
+/** Concatenates envelopes, each with a length prefix. */
 function runOf(envelopes: readonly Uint8Array[]): Uint8Array {
   const writer = new BytesWriter();
   for (const envelope of envelopes) writer.u32(envelope.length).raw(envelope);
@@ -40,8 +40,8 @@ function runOf(envelopes: readonly Uint8Array[]): Uint8Array {
 }
 
 /**
- * The entries that a leader would make of `changes`, with the place of the first change in each. Up to `runLengthMax`
- * neighbours are proposed together.
+ * Returns the entries that a leader would build from `changes`, each with the index of its first
+ * write. Up to `runLengthMax` consecutive writes are proposed together.
  */
 function entriesOf(
   changes: readonly Change[],
@@ -67,7 +67,7 @@ function entriesOf(
   }));
 }
 
-/** With revisions of `entries` in place of those of one entry a change. */
+/** Maps the revisions in `value` from one entry per write to the indexes of `entries`. */
 function inEntries(value: unknown, entries: readonly { start: number; count: number }[]): unknown {
   const indexOf = (revision: number) =>
     entries.findIndex(({ start, count }) => revision > start && revision <= start + count) + 1;
@@ -86,7 +86,7 @@ Deno.test("changes do in shared entries what they do in entries of their own", (
     command: anyCommand({
       ...anyVocabulary,
     }).filter((command) =>
-      // Revisions that a client knows are another matter: they are the entry's.
+      // Commands that compare revisions are excluded, because batching changes the revisions.
       !("condition" in command && command.condition?.kind === "revision") && command.kind !== "txn"
     ),
   }) as fc.Arbitrary<Change>;
@@ -140,7 +140,7 @@ Deno.test("an entry names a key at most once, however the change is encoded", ()
       assertEquals(entries.map(({ count }) => count), [3, 2]);
     }
   }
-  // A transaction has an entry of its own.
+  // A transaction gets a separate entry.
   const txn: Command = { kind: "txn", compares: [], then: [{ kind: "get", key: "z" }], else: [] };
   const counts = entriesOf([change(put("a")), change(put("b")), change(txn), change(put("c"))])
     .map(({ count }) => count);

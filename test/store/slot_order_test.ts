@@ -1,5 +1,5 @@
-// The order of keys against a sorted list: keys that are prefixes of each other, share much or nothing, and come and
-// go until leaves split and join.
+// Randomized tests of the ordered index against a sorted array. Keys are prefixes of each other or
+// have common prefixes of any length, and are inserted and removed until leaves split and merge.
 
 import { assertEquals } from "@std/assert";
 import { KeyProbe } from "../../src/store/records/key_probe.ts";
@@ -23,7 +23,7 @@ function probeFor(key: string): KeyProbe {
 for (const [name, keyFrom] of Object.entries(SHAPES)) {
   Deno.test(`SlotOrder keeps keys ${name} in order while they come and go`, () => {
     const random = generator(testSeed());
-    /** By slot. */
+    /** Key of each slot. */
     const keys: string[] = [];
     const known = new Map<string, number>();
     const keyOf = (slot: number, into: KeyProbe) => into.takeKey(keys[slot]);
@@ -34,7 +34,7 @@ for (const [name, keyFrom] of Object.entries(SHAPES)) {
       const key = keyFrom(random);
       const slot = known.get(key);
       assertEquals(order.find(probeFor(key)), slot);
-      // Grows, shrinks to nearly nothing, grows again.
+      // The index grows, shrinks to almost nothing, and grows again.
       const removes = step % 8000 < 4000 ? random(5) === 0 : random(10) > 0;
       if (slot === undefined) {
         if (!removes || random(4) === 0) {

@@ -1,5 +1,5 @@
-// What commands, conditions, transactions and scans do, one case each. The rules have rules_test.ts,
-// the combinations model_test.ts.
+// Example-based tests of commands, conditions, transactions and scans. `rules_test.ts` covers the
+// invariants, and `model_test.ts` covers random combinations.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { InvariantError } from "../../src/base/assert.ts";

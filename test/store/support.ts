@@ -1,5 +1,5 @@
-// What the store's tests share: a driver that goes through the encoded form, images, the seed of random
-// tests, and generators of everything an entry may hold.
+// Shared helpers for the store's tests: a driver that applies encoded entries, snapshot round
+// trips, and fast-check generators for commands.
 
 import { assertEquals } from "@std/assert";
 import { crc32, zstdCompressSync } from "node:zlib";
@@ -26,12 +26,12 @@ import { extendedTxn } from "./txn_words.ts";
 
 export { testSeed } from "../support/seed.ts";
 
-/** A store and the index of its last entry, driven through the encoded form. */
+/** Test driver that encodes commands and applies them to a store at consecutive indexes. */
 export class Driver {
   store: Store;
   index = 0;
   timeMs = 0;
-  /** Of the next entries. */
+  /** Term of subsequent entries. */
   term = 1;
 
   constructor(level: number = Level.First) {
@@ -55,7 +55,7 @@ export class Driver {
     this.apply({ kind: "time" }, timeMs);
   }
 
-  /** The kinds and keys of the events of the last entry. */
+  /** Returns the kind and key of each event of the last entry. */
   lastEvents(): string[] {
     const events = this.store.eventsAfter({ revision: this.index - 1, subIndex: 1e9 }, 1e6)!;
     assertEquals(events.map((event) => event.subIndex), events.map((_, i) => i));
@@ -66,7 +66,7 @@ export class Driver {
     return stateHash(this.store.freeze());
   }
 
-  /** Goes on from a copy that was loaded from an image. */
+  /** Replaces the store with a copy that is loaded from its snapshot. */
   reload(): void {
     this.store = loaded(imageOf(this.store));
   }
@@ -82,12 +82,12 @@ export function put(key: string, value = "v", extra: PutExtra = {}): Command {
   return { kind: "put", key, value: utf8Bytes(value), contentType: "text/plain", ...extra };
 }
 
-/** An idempotency key; requests differ in `fingerprint`. */
+/** Returns a sessionless idempotency key. Distinct requests need distinct fingerprints. */
 export function bareKey(key: string, fingerprint = 1): Idempotency {
   return { kind: "key", key, fingerprint: new Uint8Array(16).fill(fingerprint) };
 }
 
-/** A write's place in session number `session`. */
+/** Returns the identity of a write in the session with the number `session`. */
 export function inSession(
   session: number,
   sequence: number,
@@ -117,14 +117,14 @@ export function loaded(chunks: Iterable<Uint8Array>): Store {
 
 // ------------------------------------------------------------------------------------- generators
 
-/** A one-byte string of any bytes. */
+/** Generates latin1 strings of arbitrary bytes. */
 export function latin1(minLength: number, maxLength: number): fc.Arbitrary<string> {
   return fc.uint8Array({ minLength, maxLength }).map((bytes) => String.fromCharCode(...bytes));
 }
 
 const wholeNumber = fc.oneof(fc.nat(9), fc.maxSafeNat());
 
-/** What generators of commands draw from. */
+/** Generators for the fields of commands. */
 export interface Vocabulary {
   readonly key: fc.Arbitrary<string>;
   readonly value: fc.Arbitrary<Uint8Array>;
@@ -135,17 +135,17 @@ export interface Vocabulary {
 
 export const anyVocabulary: Vocabulary = {
   key: fc.oneof(latin1(1, 40), fc.nat(255).map((byte) => String.fromCharCode(byte).repeat(4096))),
-  // Larger than what entries share a block for, too.
+  // Some values are too large for the encoder's slab allocator.
   value: fc.oneof(fc.uint8Array(), fc.nat(255).map((byte) => new Uint8Array(9000).fill(byte))),
   contentType: fc.oneof(latin1(1, 20), fc.constant("t".repeat(255))),
   revision: wholeNumber,
   ttlMs: wholeNumber.filter((ttlMs) => ttlMs > 0),
 };
 
-/** As a node proposes it: plain, or compressed whether that pays or not. */
+/** Compresses a non-empty value as a node would, even if it does not get smaller. */
 export function compressed(value: Uint8Array): CommandValue {
   if (value.length === 0) return value;
-  const zstd = new Uint8Array(zstdCompressSync(value)); // a Buffer would print itself otherwise
+  const zstd = new Uint8Array(zstdCompressSync(value)); // A `Buffer` would serialize differently.
   return { zstd, plainLength: value.length, plainChecksum: crc32(value) };
 }
 

@@ -1,4 +1,4 @@
-// What a partition does for transactions over several of them: votes, locks, settles, forgets, promises.
+// Tests a partition as a two-phase commit participant: votes, locks, resolution and abort markers.
 
 import { assert, assertEquals } from "@std/assert";
 import fc from "fast-check";
@@ -44,7 +44,7 @@ function driver(): Driver {
   return new Driver(Level.Transactions);
 }
 
-/** The kind of the answer. */
+/** Applies a command, and returns the kind of its result or the reason for a rejected prepare. */
 function kindOf(driver: Driver, command: Command): string {
   const { result } = driver.apply(command);
   return result.kind === "unprepared" ? result.reason : result.kind;
@@ -101,7 +101,7 @@ Deno.test("what touches a locked key is refused and not remembered; other keys g
       JSON.stringify(command).slice(0, 40),
     ]);
   }
-  // Nobody changes it: all may look.
+  // The key has only a shared lock, so other commands may read it.
   const free: Command[] = [put("other"), get("read"), range("a", "m"), prepare(3, exists("read"))];
   for (const command of free) assert(one.apply(command).result.kind !== "busy");
   assertEquals([one.store.isLockedForReading("read"), one.store.isLockedForReading("new")], [
@@ -168,7 +168,7 @@ Deno.test("a commit is the outcome of its request from the settling on; an abort
   const { index } = one;
   const again = one.apply(prepare(4, writes("a")), 0, request);
   assertEquals([again.replayed, again.appliedIndex, again.result.kind], [true, index, "txn"]);
-  // A client that has given up does not want it kept.
+  // The result is not cached if the client has already acknowledged the sequence number.
   one.apply(prepare(5, writes("b")), 0, inSession(1, 1));
   one.apply(put("c"), 0, inSession(1, 2, 1));
   one.apply(settle(5));
@@ -338,7 +338,7 @@ Deno.test("a log leads to the same state whatever images were loaded on the way"
   }
 });
 
-/** Without revisions, which differ from partition to partition. */
+/** Reduces revisions, which differ between partitions, to whether they are nonzero. */
 function plain(result: TxnOperationResult | undefined): unknown {
   return JSON.parse(JSON.stringify(result, (name, value) => {
     return /revision/i.test(name) ? value > 0 : value;
@@ -349,7 +349,7 @@ Deno.test("a transaction that is split at random does what the whole one does", 
   const ofFirst = (key: string) => key < "c";
   const commands = fc.array(
     spanning.filter((txn) =>
-      // Revisions differ from partition to partition.
+      // Revision comparisons are excluded, because revisions differ between partitions.
       txn.compares.every(({ target }) => target === "exists" || target === "value")
     ),
     { minLength: 1, maxLength: 20 },

@@ -1,5 +1,6 @@
-// The naive second writing of extended transactions, for model.ts: everything is copied first, done in place, and put
-// back if it fails. Kept apart from src/store/commands on purpose.
+// Naive reference model of extended transactions, for `model.ts`. It copies the state, executes on
+// the copy, and keeps the copy only on success. It deliberately does not reuse
+// `src/store/commands`.
 
 import { bytesFromLatin1, latin1FromBytes } from "../../src/base/bytes.ts";
 import type {
@@ -31,7 +32,7 @@ interface ModelLease {
   readonly endMs: number;
 }
 
-/** Leases by id, and the lease of each key that has one; times are partition time as it is now. */
+/** Leases by ID, and the lease of each leased key. Times are in current partition time. */
 export class LeaseModel {
   constructor(
     readonly leases = new Map<number, ModelLease>(),
@@ -42,13 +43,13 @@ export class LeaseModel {
     return new LeaseModel(new Map(this.leases), new Map(this.keys));
   }
 
-  /** A record as it is shown: its time is that of its lease. */
+  /** Returns the record with the expiry of its lease, if it has one. */
   shown<View extends { readonly key: string; readonly expiresAtMs?: number }>(record: View): View {
     const lease = this.keys.get(record.key);
     return lease === undefined ? record : { ...record, expiresAtMs: this.leases.get(lease)!.endMs };
   }
 
-  /** Takes a lease away; its keys in order. */
+  /** Removes a lease and returns its keys in order. */
   end(lease: number): string[] {
     this.leases.delete(lease);
     const keys = [...this.keys].filter(([, one]) => one === lease).map(([key]) => key).sort();
@@ -63,7 +64,7 @@ class Failed extends Error {
   }
 }
 
-/** Runs one branch on `records`, which it changes only if all goes well. */
+/** Executes one branch, and changes `records` only if the transaction succeeds. */
 export function runNaively(
   records: Map<string, RecordView>,
   { then, else: otherwise, onFailure }: TxnCommand,
@@ -233,7 +234,7 @@ function operate(state: State, operation: TxnOperation): TxnOperationResult {
       return { kind: "touch", touched: true, revision: after };
     }
   }
-  // What computes a value from the one before.
+  // The remaining operations compute a new value from the existing value.
   const { key, expiry = { kind: "keep" } } = operation;
   const before = live(state, key);
   const contentType = before?.contentType ?? operation.contentType;
@@ -255,7 +256,7 @@ function operate(state: State, operation: TxnOperation): TxnOperationResult {
         if (number < min) number = min;
         if (number > max) number = max;
       } else if (operation.beyond === "wrap") {
-        // By whole rounds, not by a remainder.
+        // Wraps by adding whole spans, so that it differs from the store's remainder formula.
         const round = max - min + 1n;
         if (number > max) number -= round * ((number - max + round - 1n) / round);
         if (number < min) number += round * ((min - number + round - 1n) / round);

@@ -1,4 +1,4 @@
-// Generators of extended transactions, with every field set, as the decoder returns them.
+// Fast-check generators for extended transactions. Every field is set, as the decoder returns it.
 
 import fc from "fast-check";
 import { utf8Bytes } from "../../src/base/bytes.ts";
@@ -15,7 +15,7 @@ const int64 = fc.oneof(
 );
 const uint64 = fc.oneof(fc.bigInt(0n, 9n), fc.bigInt(0n, 2n ** 64n - 1n));
 
-/** Values that the operations can use, and some that they nearly can. */
+/** Values that are valid operands for the numeric operations, and some near misses. */
 const usable: fc.Arbitrary<Uint8Array> = fc.oneof(
   int64.map((number) => utf8Bytes(String(number))),
   fc.constantFrom("", "-0", "07", "1.5", " 1", "9223372036854775808").map(utf8Bytes),
@@ -37,7 +37,7 @@ export interface TxnWords {
 export function extendedOperation(words: TxnWords): fc.Arbitrary<TxnOperation> {
   const { key, contentType } = words;
   const value = fc.oneof(words.value, usable);
-  // 0 is the one that the transaction grants.
+  // Lease 0 is the lease that the transaction itself grants.
   const lease = fc.oneof(fc.constant(0), fc.nat(30));
   const expiry = fc.oneof<fc.Arbitrary<Expiry>[]>(
     fc.record({ kind: either("keep" as const, "none" as const) }),

@@ -1,4 +1,4 @@
-// Long values that fit a value appear as their documents in transactions and watch events.
+// Tests that transactions and watch events render large collections as JSON when the JSON fits.
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../../src/base/levels.ts";
@@ -209,7 +209,7 @@ Deno.test("a poll and a replica that loaded a snapshot show only a key's latest 
   run(driver, [create("a", ["x"])]);
   run(driver, [splice(driver, "a", 0, 0, "y"), splice(driver, "a", 0, 0, "z")]);
   assertEquals(watched(driver, "latest"), [MARK, MARK, '["z","y","x"]']);
-  // Backups read the edits.
+  // Without rendering, the markers carry the edits, which backups read.
   assert(watched(driver, undefined).every((value) => isLong(value) && value.long !== ""));
   driver.reload();
   assertEquals(watched(driver, "all"), [MARK, MARK, '["z","y","x"]']);
@@ -219,7 +219,8 @@ Deno.test("past versions are bounded, and go with the history", () => {
   const driver = new Driver(Level.LongValues);
   const items = ["x".repeat(900_000)];
   run(driver, Array.from({ length: 8 }, (_, i) => create(`k${i}`, items)));
-  // Each move ends a run with a checkpoint that keeps the whole value alive, and adds little to the history.
+  // Each move ends a run with a checkpoint that retains the entire collection, but adds little to
+  // the history.
   for (let i = 0; i < 40; i++) {
     run(driver, [{ kind: "move", key: `m${i + 1}`, from: i ? `m${i}` : "k0" }]);
   }

@@ -1,4 +1,5 @@
-// Lists of items against arrays: places, keys, copies that must stay as they were, forks, and the memory that they count.
+// Randomized tests of the counted B+ tree against arrays and maps, including copy-on-write copies,
+// forks and memory accounting.
 
 import { assert, assertEquals } from "@std/assert";
 import { bytesFromLatin1, latin1FromRange } from "../../../src/base/bytes.ts";
@@ -54,7 +55,7 @@ for (const [lengths, lengthOf] of Object.entries(LENGTHS)) {
         assert(list.size === model.length);
         if (model.length > 0) {
           const place = random(model.length);
-          // Of the same length, as a rule: it stays where it is.
+          // The replacement usually has the same length, so it is overwritten in place.
           const other = itemOf("", random(9) === 0 ? "" : model[place].slice(1).replace(/./, "*"));
           list.replace(place, other);
           model[place] = text(other);

@@ -1,4 +1,5 @@
-// Documents of long values: those that short ones have, whole and in pages, and what they add to a value.
+// Tests the conversion between large collections and JSON, as a whole and in pages, against the
+// inline collection codecs.
 
 import { assert, assertEquals } from "@std/assert";
 import { bytesFromLatin1, latin1FromRange } from "../../../src/base/bytes.ts";
@@ -28,7 +29,7 @@ const random = generator(testSeed());
 function text(): string {
   const all = ["", "é".normalize(), "\xff\xfe", '"\\\n', "plain", "x".repeat(300)];
   const own = `${random(1e6)}${all[random(all.length)]}`;
-  // One character per byte, of UTF-8 or of anything.
+  // The result is a latin1 string that holds either UTF-8 or arbitrary bytes.
   return random(5) === 0 ? String.fromCharCode(...new TextEncoder().encode(own)) : own;
 }
 
@@ -75,7 +76,7 @@ const MADE: Record<Kind, (count: number) => Structure> = {
   stream,
 };
 
-/** A structure as it is compared: hashes, sets and groups have no order. */
+/** Decodes a collection into a canonical form, with hashes, sets and consumer groups sorted. */
 function plainly(kind: Kind, document: string): unknown {
   const value = decodeStructure(kind, document);
   assert(value !== undefined, document.slice(0, 1000));

@@ -1,5 +1,5 @@
-// Long values in a partition's state: edits, moves, and all that ends them, against arrays; and that every replica has the
-// same, however it came to its state.
+// Tests large collections in a partition's state: edits, moves and deletion against an array model,
+// and the equality of replicas that loaded snapshots at different times.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { latin1FromRange } from "../../../src/base/bytes.ts";
@@ -35,7 +35,7 @@ function texts(lists: Lists | undefined): string[][] | undefined {
   });
 }
 
-/** A transaction on condition that the keys which it names are as the store has them. */
+/** Builds a transaction that compares the current revision of each key that its operations name. */
 function txnOn(store: Store, ...then: TxnOperation[]): TxnCommand {
   const keys = new Set(then.flatMap((one) => "key" in one ? one.key : []));
   return {
@@ -51,7 +51,7 @@ function txnOn(store: Store, ...then: TxnOperation[]): TxnCommand {
   };
 }
 
-/** Replaces items of list 0 by one without key. */
+/** Builds an edit that replaces `removed` items of list 0 with `value`, if it is given. */
 function splice(
   lists: Lists | undefined,
   key: string,
@@ -88,7 +88,7 @@ Deno.test("long values are arrays, whatever is done to their keys, and each repl
     const commit = (...then: TxnOperation[]): CommandResult["kind"] => {
       const txn = txnOn(store, ...then);
       if (random(5) > 0 || then.some(({ kind }) => kind === "move")) return apply(txn);
-      // The same as a part of a transaction over several partitions.
+      // Commits the transaction through two-phase commit instead.
       const attempt = { node: "a", boot: 1, number: step };
       const limited = { ...txn, limits: txnLimits() };
       const kind = apply({ kind: "prepare", attempt, participants: [1, 2], txn: limited });
@@ -104,7 +104,7 @@ Deno.test("long values are arrays, whatever is done to their keys, and each repl
       const value = `${step}`.padEnd(random(20) === 0 ? 3000 : 30, "-");
       const edit = splice(lists, key, place, removed, value);
       if (random(10) === 0) {
-        // A later operation fails: nothing is done.
+        // A later operation fails, so the edit must be rolled back.
         const fails = { kind: "append", key, bytes: new Uint8Array(1), contentType } as const;
         assertEquals(commit(edit, fails), "txn-failed");
       } else {

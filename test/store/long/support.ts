@@ -1,3 +1,5 @@
+// Helpers that build collection items for tests.
+
 import { utf8Bytes } from "../../../src/base/bytes.ts";
 import { BytesWriter } from "../../../src/base/codec.ts";
 
@@ -5,14 +7,14 @@ const writer = new BytesWriter();
 
 export const plain = utf8Bytes;
 
-/** An item of a list; texts have one character per byte. */
+/** Encodes a list item from a latin1 key and value. */
 export function itemOf(key: string, value: string): Uint8Array<ArrayBuffer> {
   if (key.length < 255) writer.u8(key.length);
   else writer.u8(255).u32(key.length);
   return writer.latin1(key).latin1(value).take();
 }
 
-/** An item that is all of its bytes. */
+/** Returns a reference to an item that occupies all of `bytes`. */
 export function whole(bytes: Uint8Array) {
   return { bytes, at: 0, end: bytes.length };
 }

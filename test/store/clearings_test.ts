@@ -8,7 +8,7 @@ import { bareKey, Driver, testSeed } from "./support.ts";
 
 const key = fc.tuple(fc.nat(3), fc.nat(3)).map(([a, b]) => `${a}${b}`);
 
-Deno.test("a clearing removes exactly what its range held before it, through images and leaders", () => {
+Deno.test("a range deletion removes exactly the keys written before it, across snapshots and terms", () => {
   const property = fc.property(
     fc.array(key, { maxLength: 16 }),
     key,
@@ -43,7 +43,7 @@ Deno.test("a clearing removes exactly what its range held before it, through ima
   fc.assert(property, { seed: testSeed(), numRuns: 200 });
 });
 
-Deno.test("a repeated clearing is the first one, which is remembered for a while", () => {
+Deno.test("a retried range deletion replays the first, whose result is retained for a limited time", () => {
   const driver = new Driver(Level.Leases);
   driver.put("a");
   const clear = { kind: "clear", start: "", end: "" } as const;
@@ -55,7 +55,7 @@ Deno.test("a repeated clearing is the first one, which is remembered for a while
   assertEquals(driver.store.clearing(2), undefined);
 });
 
-Deno.test("so many clearings at a time are too many, and a refused one is no outcome", () => {
+Deno.test("a range deletion beyond the limit is rejected, and the rejection is not cached", () => {
   const driver = new Driver(Level.Leases);
   const clear = { kind: "clear", start: "", end: "" } as const;
   for (let i = 0; i < CLEARINGS_MAX; i++) driver.apply(clear);

@@ -33,7 +33,7 @@ function textOf(driver: Driver, key: string): string | undefined {
   return record && plainValue(record.value);
 }
 
-Deno.test("1,000 operations under a session survive an image, and are replayed from it", () => {
+Deno.test("the cached result of 1,000 operations survives a snapshot and is replayed", () => {
   const driver = new Driver();
   const command = txn(Array.from({ length: 1000 }, (_, i) => increment(`n${i % 10}`)));
   const first = driver.apply(command, 5, inSession(1, 1));
@@ -46,7 +46,7 @@ Deno.test("1,000 operations under a session survive an image, and are replayed f
   assertEquals(textOf(driver, "n0"), "100");
 });
 
-Deno.test("a transaction has no more operations and comparisons than an entry may have", () => {
+Deno.test("encoding rejects a transaction with too many operations or comparisons", () => {
   const encode = (command: TxnCommand) => () => encodeEnvelope({ timeMs: 0, command });
   const many = (length: number) => Array.from({ length }, () => increment("n"));
   encode(txn(many(TXN_OPERATIONS_MAX), { else: many(TXN_OPERATIONS_MAX) }))();
@@ -63,7 +63,7 @@ Deno.test("a transaction has no more operations and comparisons than an entry ma
   );
 });
 
-Deno.test("an operation that fails undoes the others, or leaves its error among their results", () => {
+Deno.test("a failed operation rolls back the transaction, or only reports its error with `continue`", () => {
   const driver = new Driver();
   driver.put("word", "one");
   const before = [...driver.store.scan("", undefined)];
@@ -82,7 +82,7 @@ Deno.test("an operation that fails undoes the others, or leaves its error among 
   assertEquals(driver.lastEvents(), ["put n", "put n"]);
 });
 
-Deno.test("a transaction that goes beyond a limit of its entry fails whole, also if it goes on past failures", () => {
+Deno.test("a transaction that exceeds a limit in its entry changes nothing, even with `continue`", () => {
   const limits = txnLimits(100);
   const check = (then: TxnOperation[], own: Partial<typeof limits>, expected: string) => {
     const driver = new Driver();
@@ -107,7 +107,7 @@ Deno.test("a transaction that goes beyond a limit of its entry fails whole, also
   check(got, { answerSizeBytesMax: 500 }, "txn-too-large");
 });
 
-Deno.test("comparisons count against the work of a transaction", () => {
+Deno.test("comparisons count against a transaction's work limit", () => {
   const driver = new Driver();
   driver.put("a", "0123456789");
   const compares = [{ target: "value", key: "a", operator: "<", value: utf8Bytes("1") }] as const;
@@ -119,7 +119,7 @@ Deno.test("comparisons count against the work of a transaction", () => {
   assertEquals([run(9), run(10)], ["txn-too-large", "txn"]);
 });
 
-Deno.test("no value grows beyond the limit in the entry", () => {
+Deno.test("append and splice cannot grow a value beyond the limit in the entry", () => {
   const driver = new Driver();
   const limits = txnLimits(10);
   const run = (operation: TxnOperation) =>
@@ -144,7 +144,7 @@ Deno.test("no value grows beyond the limit in the entry", () => {
   assertEquals(textOf(driver, "b"), "\0\0\0A");
 });
 
-Deno.test("a replay answers what was replaced as far as it was remembered, and never calls the rest absent", () => {
+Deno.test("a replay returns the previous records that were cached, and keeps the revision of the rest", () => {
   const driver = new Driver();
   driver.put("short", "s");
   driver.put("long", "l".repeat(5000));
@@ -171,7 +171,7 @@ Deno.test("a replay answers what was replaced as far as it was remembered, and n
   assertEquals(run(), replay);
 });
 
-Deno.test("operations keep the expiry of a key, unless they are told otherwise", () => {
+Deno.test("operations keep a key's expiry unless they specify a new one", () => {
   const driver = new Driver();
   driver.put("n", "5", { ttlMs: 100 });
   const expiry = () => driver.store.get("n")?.expiresAtMs;
@@ -183,14 +183,14 @@ Deno.test("operations keep the expiry of a key, unless they are told otherwise",
   assertEquals([driver.store.get("n"), driver.lastEvents()], [undefined, ["expire n"]]);
 });
 
-Deno.test("what fits an entry of format 1 is written as one", () => {
+Deno.test("a transaction that fits format 1 is encoded in format 1", () => {
   const plain = txn([{ kind: "get", key: "a" }], { onFailure: "continue", limits: txnLimits() });
   assertEquals(encodeEnvelope({ timeMs: 0, command: plain })[0], 1);
   assertEquals(encodeEnvelope({ timeMs: 0, command: txn([increment("a")]) })[0], 3);
   assertEquals(encodeEnvelope({ timeMs: 0, command: put("a") })[0], 1);
 });
 
-Deno.test("a stamped key carries the revision of its commit, and needs a tag that places it", () => {
+Deno.test("a stamped key contains its commit's revision, and requires a hash tag", () => {
   const driver = new Driver();
   driver.advance(0);
   const stamped = (prefix: string): TxnOperation => ({

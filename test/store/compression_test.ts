@@ -19,7 +19,7 @@ function storedText(driver: Driver, key: string): string {
   return plainValue(driver.store.get(key)!.value);
 }
 
-Deno.test("a compressed value is kept as it came, and read as it was put", () => {
+Deno.test("a compressed value is stored unchanged and reads back as the original bytes", () => {
   const driver = new Driver();
   const plain = utf8Bytes("value ".repeat(500));
   const value = compressed(plain);
@@ -35,7 +35,7 @@ Deno.test("a compressed value is kept as it came, and read as it was put", () =>
   assertEquals(imageOf(copy), imageOf(driver.store));
 });
 
-Deno.test("comparisons of compressed values are of their plain bytes", () => {
+Deno.test("comparisons of compressed values use their uncompressed bytes", () => {
   const driver = new Driver();
   driver.apply(put("k", compressed(utf8Bytes("mmm"))));
   const holds = (operator: CompareOperator, text: string) => {
@@ -56,7 +56,7 @@ Deno.test("comparisons of compressed values are of their plain bytes", () => {
   }
 });
 
-Deno.test("the state hash is of plain values, whatever the frames look like", () => {
+Deno.test("the state hash does not depend on the compression level", () => {
   const plain = utf8Bytes("abc".repeat(1000));
   const hashes = [1, 19].map((level) => {
     const driver = new Driver();
@@ -70,7 +70,7 @@ Deno.test("the state hash is of plain values, whatever the frames look like", ()
   assert(stateHash(other.store.freeze()) !== hashes[0]);
 });
 
-Deno.test("a frame that does not hold what it should is never served", () => {
+Deno.test("a zstd frame with the wrong length or checksum is never served", () => {
   const plain = utf8Bytes("abc".repeat(100));
   const zstd = zstdCompressSync(plain);
   for (
@@ -85,7 +85,7 @@ Deno.test("a frame that does not hold what it should is never served", () => {
   }
 });
 
-Deno.test("an entry with an unknown codec, or of an impossible length, is refused", () => {
+Deno.test("decoding rejects an entry with an unknown codec or an impossible length", () => {
   const encoded = encodeEnvelope({ timeMs: 0, command: put("k", compressed(utf8Bytes("abcabc"))) });
   const text = "text/plain";
   const offset = 12 + 1 + 8 + 2 + 1 + 1 + text.length; // Skips the header, condition, TTL, key and content type.

@@ -63,7 +63,7 @@ Deno.test("decodeEnvelope() does not copy the value", () => {
   );
 });
 
-Deno.test("decodeEnvelope() throws nothing but CodecError, on any bytes", () => {
+Deno.test("decodeEnvelope() throws only CodecError on arbitrary bytes", () => {
   const seed = testSeed();
   const check = (bytes: Uint8Array) => {
     try {
@@ -90,7 +90,7 @@ Deno.test("decodeEnvelope() throws nothing but CodecError, on any bytes", () => 
   );
 });
 
-Deno.test("decodeEnvelope() refuses every cut and every extension of an entry", () => {
+Deno.test("decodeEnvelope() rejects truncated entries and trailing bytes", () => {
   const seed = testSeed();
   fc.assert(
     fc.property(anyEnvelope, fc.nat(), (envelope, at) => {
@@ -102,7 +102,7 @@ Deno.test("decodeEnvelope() refuses every cut and every extension of an entry", 
   );
 });
 
-Deno.test("decodeEnvelope() refuses a newer level and value codecs that it does not know", () => {
+Deno.test("decodeEnvelope() rejects a newer level, a set reserved byte and an unknown value codec", () => {
   const bytes = encodeEnvelope({ timeMs: 0, command: put("a", "v") });
   const changed = (at: number, to: number) => {
     const copy = bytes.slice();
@@ -114,7 +114,7 @@ Deno.test("decodeEnvelope() refuses a newer level and value codecs that it does 
   assertThrows(() => decodeEnvelope(changed(bytes.length - 6, 2)), CodecError, "unknown codec 2");
 });
 
-Deno.test("encodeEnvelope() throws CodecError where a field does not fit, and works afterwards", () => {
+Deno.test("encodeEnvelope() throws CodecError on an invalid field, and remains usable", () => {
   const encode = (command: Envelope["command"]) => () => encodeEnvelope({ timeMs: 0, command });
   assertThrows(encode(put("k".repeat(4097))), CodecError, "key of length 4097");
   assertThrows(encode(put("k", "v", { contentType: "t".repeat(256) })), CodecError, "content type");

@@ -7,7 +7,7 @@ import { Driver } from "./support.ts";
 
 const KiB = 1024;
 
-Deno.test("a shortened history gives back what it alone held, and keeps the latest changes", () => {
+Deno.test("trimming the history frees its memory and keeps the latest events", () => {
   const driver = new Driver(Level.Upkeep);
   const value = "v".repeat(100 * KiB);
   for (let i = 0; i < 40; i++) driver.put("a", value);
@@ -15,14 +15,18 @@ Deno.test("a shortened history gives back what it alone held, and keeps the late
   assert(store.historicBytes > 3900 * KiB, `${store.historicBytes}`);
   const last = { revision: driver.index, subIndex: 0 };
   driver.apply({ kind: "trimHistory", sizeBytes: 250 * KiB, limit: 20 });
-  assert(store.figures().historyBytes > 1900 * KiB, "no more than the limit of events at a time");
+  assert(store.figures().historyBytes > 1900 * KiB, "one entry must drop at most `limit` events");
   driver.apply({ kind: "trimHistory", sizeBytes: 250 * KiB, limit: 20 });
   assertEquals(store.eventsAfter({ revision: 0, subIndex: 0 }, 9), undefined);
   assertEquals(store.eventsAfter({ ...last, revision: last.revision - 2 }, 9)?.length, 2);
   assert(store.historicBytes < 250 * KiB, `${store.historicBytes}`);
   driver.apply({ kind: "trimHistory", sizeBytes: 0, limit: 20 });
   assertEquals(store.historicBytes, 0);
-  assertEquals(store.eventsAfter(last, 9), [], "who has seen everything has missed nothing");
+  assertEquals(
+    store.eventsAfter(last, 9),
+    [],
+    "a watcher that is up to date must be able to resume",
+  );
   assertEquals(store.eventsAfter({ ...last, revision: last.revision - 1 }, 9), undefined);
   driver.reload();
   assertEquals(driver.store.eventsAfter(last, 9), []);
@@ -30,7 +34,7 @@ Deno.test("a shortened history gives back what it alone held, and keeps the late
   assertEquals(driver.store.eventsAfter(last, 9)?.map(({ key }) => key), ["b"]);
 });
 
-Deno.test("a history that has gone round is shortened to nothing, and begins anew", () => {
+Deno.test("a history whose ring has wrapped around can be trimmed to nothing and reused", () => {
   const driver = new Driver(Level.Upkeep);
   for (let i = 0; i < HISTORY_EVENTS_MAX + 10; i++) driver.put("a", "1");
   driver.apply({ kind: "trimHistory", sizeBytes: 0, limit: HISTORY_EVENTS_MAX });

@@ -34,7 +34,7 @@ function variedDriver(keys: number): Driver {
   return driver;
 }
 
-Deno.test("ImageLoader rebuilds the same state, which then goes on the same way", () => {
+Deno.test("ImageLoader rebuilds an equal state, which applies later entries identically", () => {
   const driver = variedDriver(700);
   const copy = loaded(imageOf(driver.store));
   assertEquals(imageOf(copy), imageOf(driver.store));
@@ -52,7 +52,7 @@ Deno.test("ImageLoader rebuilds the same state, which then goes on the same way"
   assertEquals(twin.hash(), driver.hash());
 });
 
-Deno.test("a state that was loaded finds each of many keys, and no other", () => {
+Deno.test("a loaded state finds each of 70,000 keys, and no other key", () => {
   const keys = 70_000;
   const driver = new Driver();
   for (let i = 0; i < keys; i++) driver.put(`key-${i * 7919 % keys}`, `value ${i}`);
@@ -70,7 +70,7 @@ Deno.test("a state that was loaded finds each of many keys, and no other", () =>
   }
 });
 
-Deno.test("imageChunks() yields bounded chunks of an empty and of a large state", () => {
+Deno.test("imageChunks() yields bounded chunks for an empty and for a large state", () => {
   assertEquals(loaded(imageOf(new Store())).size, 0);
   const driver = new Driver();
   for (let i = 0; i < 5000; i++) driver.put(`key-${i}`, "v".repeat(300));
@@ -79,7 +79,7 @@ Deno.test("imageChunks() yields bounded chunks of an empty and of a large state"
   for (const chunk of chunks) assert(chunk.length < 132 * 1024, `${chunk.length}`);
 });
 
-Deno.test("stateHash() differs when any one thing does", () => {
+Deno.test("stateHash() changes when any single part of the state changes", () => {
   const changes: ((driver: Driver) => void)[] = [
     () => {},
     (driver) => driver.put("a", "2"),
@@ -103,7 +103,7 @@ Deno.test("stateHash() differs when any one thing does", () => {
   for (const hash of hashes) assert(/^[0-9a-f]{16}$/.test(hash));
 });
 
-Deno.test("ImageLoader refuses an image cut at any chunk or byte, and leaves the state alone", () => {
+Deno.test("ImageLoader rejects a truncated snapshot and leaves the store unchanged", () => {
   const driver = variedDriver(60);
   const [chunk, ...more] = imageOf(driver.store);
   assertEquals(more, []);
@@ -118,7 +118,7 @@ Deno.test("ImageLoader refuses an image cut at any chunk or byte, and leaves the
   }
 });
 
-Deno.test("ImageLoader refuses chunks that are missing, doubled or out of order", () => {
+Deno.test("ImageLoader rejects missing, duplicated and reordered chunks", () => {
   const driver = new Driver();
   for (let i = 0; i < 3000; i++) driver.put(`key-${i}`, "v".repeat(200));
   const chunks = imageOf(driver.store);
@@ -133,7 +133,7 @@ Deno.test("ImageLoader refuses chunks that are missing, doubled or out of order"
   for (const order of orders) assertThrows(() => loaded(order), CodecError);
 });
 
-Deno.test("ImageLoader throws nothing but CodecError, on any bytes", () => {
+Deno.test("ImageLoader throws only CodecError on arbitrary bytes", () => {
   const chunk = imageOf(variedDriver(30).store)[0];
   const tryLoad = (bytes: Uint8Array) => {
     try {
@@ -164,7 +164,7 @@ Deno.test("ImageLoader throws nothing but CodecError, on any bytes", () => {
   );
 });
 
-Deno.test("ImageLoader refuses a level that it does not know", () => {
+Deno.test("ImageLoader rejects an unsupported feature level", () => {
   const chunk = imageOf(new Store())[0];
   chunk[1] = READABLE_LEVEL + 1;
   assertThrows(() => loaded([chunk]), CodecError, `level ${READABLE_LEVEL + 1}`);

@@ -34,7 +34,7 @@ function leased(): Driver {
   return driver;
 }
 
-Deno.test("keys of a lease are renewed together, and expire together with one entry", () => {
+Deno.test("the keys of a lease are renewed together, and expire together in one entry", () => {
   const driver = leased();
   driver.apply(txn(renew(1)), 1090);
   assertEquals(driver.store.nextExpiryMs(), 1190);
@@ -46,7 +46,7 @@ Deno.test("keys of a lease are renewed together, and expire together with one en
   assertEquals(driver.store.nextExpiryMs(), undefined);
 });
 
-Deno.test("a lease that has ended can't be renewed or used, reaped or not", () => {
+Deno.test("an expired lease cannot be renewed or attached to", () => {
   const driver = leased();
   assertEquals(driver.apply(txn(renew(1)), 1100).result, {
     kind: "txn-failed",
@@ -58,7 +58,7 @@ Deno.test("a lease that has ended can't be renewed or used, reaped or not", () =
   assertEquals(driver.store.size, 0);
 });
 
-Deno.test("a lease is renewed and dropped only under the key that it was granted with", () => {
+Deno.test("renewing or dropping a lease requires the key that it was granted with", () => {
   const driver = leased();
   const others = { kind: "renew", key: "other", lease: 1 } as const;
   assertEquals(driver.apply(txn(others)).result.kind, "txn-failed");
@@ -68,7 +68,7 @@ Deno.test("a lease is renewed and dropped only under the key that it was granted
   assertEquals(driver.lastEvents(), ["delete a", "delete b"]);
 });
 
-Deno.test("a plain write takes its key out of the lease, one that keeps the time does not", () => {
+Deno.test("a plain put detaches its key from the lease, but an append does not", () => {
   const driver = leased();
   driver.put("a", "mine");
   driver.apply(txn({ kind: "append", key: "b", bytes: utf8Bytes("w"), contentType }));
@@ -76,7 +76,7 @@ Deno.test("a plain write takes its key out of the lease, one that keeps the time
   assertEquals([...driver.store.scan("", undefined)].map(({ key }) => key), ["a"]);
 });
 
-Deno.test("the step of a new leader's clock ends no lease and forgets no outcome", () => {
+Deno.test("a new leader's clock step expires neither leases nor cached results", () => {
   const driver = leased();
   const write = txn({ kind: "increment", key: "n", amount: 1n, contentType });
   const first = driver.apply(write, 1000, bareKey("once"));
@@ -96,7 +96,7 @@ Deno.test("the step of a new leader's clock ends no lease and forgets no outcome
   assert(!driver.apply(write, later + 5 * MINUTE_MS, bareKey("once")).replayed);
 });
 
-Deno.test("below their level steps count as before, and images have no room for them", () => {
+Deno.test("below level Leases, clock steps expire cached results and are not in snapshots", () => {
   const driver = new Driver(Level.Commands);
   const write = put("a");
   driver.apply(write, 1000, bareKey("once"));
@@ -116,7 +116,7 @@ Deno.test("below their level steps count as before, and images have no room for 
   assertEquals(twin.hash(), driver.hash());
 });
 
-Deno.test("what a lease holds is bounded, and so are leases", () => {
+Deno.test("the numbers of leases and of leased keys are limited", () => {
   const driver = new Driver(Level.Leases);
   const many = (from: number, count: number) =>
     Array.from({ length: count }, (_, i) => held(`k${from + i}`, 1));
@@ -131,7 +131,7 @@ Deno.test("what a lease holds is bounded, and so are leases", () => {
   assertEquals(driver.apply(txn(grant(100), held("more"))).result.kind, "txn");
 });
 
-Deno.test("an image whose lease holds a key that is not there is refused", () => {
+Deno.test("a snapshot whose lease refers to a missing key is rejected", () => {
   const chunks = imageOf(leased().store);
   const bytes = chunks[0];
   // The last leased key is "b". The end item with its nine counts follows it.
@@ -141,7 +141,7 @@ Deno.test("an image whose lease holds a key that is not there is refused", () =>
   assertThrows(() => loaded(chunks), CodecError, "a leased key has no matching lease");
 });
 
-Deno.test("a comparison can ask whether any key has a prefix", () => {
+Deno.test("a prefix comparison tests whether any live key has the prefix", () => {
   const driver = leased();
   const asks = (key: string, exists: boolean) => {
     const compares = [{ target: "prefix", key, exists }] as const;

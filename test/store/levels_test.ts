@@ -7,7 +7,7 @@ import { Level, levelOfEntry, READABLE_LEVEL } from "../../src/base/levels.ts";
 import { encodeEnvelope } from "../../src/store/mod.ts";
 import { Driver, imageOf, loaded, put } from "./support.ts";
 
-Deno.test("an entry raises the level, none lowers it, and it is part of image and hash", () => {
+Deno.test("an entry can raise the level but not lower it, and snapshots and hashes include it", () => {
   const driver = new Driver();
   driver.put("a");
   const before = driver.hash();
@@ -21,7 +21,7 @@ Deno.test("an entry raises the level, none lowers it, and it is part of image an
   assertEquals([copy.level, copy.size], [READABLE_LEVEL, 1]);
 });
 
-Deno.test("an envelope begins with the level that it needs, and one beyond this program is refused", () => {
+Deno.test("an entry starts with its required level, and an unsupported level is rejected", () => {
   const old = encodeEnvelope({ timeMs: 0, command: put("a") });
   assertEquals(levelOfEntry(old), Level.First);
   const raise = encodeEnvelope({ timeMs: 0, command: { kind: "level", level: Level.Levels } });

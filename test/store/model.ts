@@ -162,7 +162,7 @@ export class Model {
       case "trimHistory":
       case "clear":
       case "clearStep":
-        throw new Error("The model clears no ranges, and trims no history");
+        throw new Error("The model supports neither range deletion nor history trimming");
     }
     this.#reap(command.key);
     const live = this.live(command.key);
@@ -215,7 +215,7 @@ export class Model {
       return compared(plainValue(live.value), compare.operator, latin1FromBytes(compare.value));
     }
     if (compare.target === "prefix" || compare.target === "absentSince") {
-      throw new Error("The model knows one key at a time, as it is");
+      throw new Error("The model does not support prefix and absentSince comparisons");
     }
     return compared(live?.[compare.target] ?? 0, compare.operator, compare.revision);
   }
@@ -248,7 +248,7 @@ export class Model {
         return { kind: "deleteRange", deletedCount: doomed.length };
       }
       default:
-        throw new Error(`The model has no ${operation.kind}`);
+        throw new Error(`The model does not support ${operation.kind}`);
     }
   }
 

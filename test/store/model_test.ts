@@ -68,7 +68,7 @@ function plain(events: readonly WatchEvent[] | undefined): unknown {
   return JSON.parse(JSON.stringify(events ?? "gone"));
 }
 
-Deno.test("Store answers every log as the naive model does", () => {
+Deno.test("Store matches the reference model on random logs", () => {
   const counts: Record<string, number> = {};
   const property = fc.property(steps, (log) => {
     const driver = new Driver(Level.Leases);
@@ -114,7 +114,7 @@ Deno.test("Store answers every log as the naive model does", () => {
   ) assert(counts[label] > 0, `no ${label} among ${JSON.stringify(counts)}`);
 });
 
-Deno.test("Store reaches the same state with images taken and loaded on the way", () => {
+Deno.test("Store reaches the same state when it reloads from snapshots at random points", () => {
   const property = fc.property(steps, (log) => {
     const straight = new Driver(Level.Leases);
     const reloaded = new Driver(Level.Leases);
@@ -133,7 +133,7 @@ Deno.test("Store reaches the same state with images taken and loaded on the way"
   fc.assert(property, { seed: testSeed(), numRuns: 100 });
 });
 
-Deno.test("Store.freeze() is not touched by what is applied afterwards", () => {
+Deno.test("Store.freeze() is isolated from entries that are applied later", () => {
   const property = fc.property(steps, steps, (before, after) => {
     const driver = new Driver(Level.Leases);
     const run = (log: Step[]) => {

@@ -43,7 +43,7 @@ for (const [kind, named] of Object.entries(KINDS)) {
     assertEquals(write(driver, by(A, named(2))), "idempotency-key-reused");
   });
 
-  Deno.test(`a retry under a ${kind} is recognized while the feature level rises`, () => {
+  Deno.test(`a retry with the same ${kind} is recognized while the feature level rises`, () => {
     const before = new Driver(Level.Owners - 1);
     write(before, by(A, named()));
     assertEquals(write(before, by(B, named(2))), "idempotency-key-reused", "owners are ignored");
@@ -70,7 +70,7 @@ Deno.test("an acknowledgement affects no other owner's session, but survives the
   assertEquals(write(driver, by(A, inSession(2, 4))), "idempotency-stale");
 });
 
-Deno.test("an owner that fills the idempotency table leaves room for the others", () => {
+Deno.test("an owner that fills its idempotency quota leaves capacity for other owners", () => {
   const fills = {
     keys: [(i: number) => bareKey(`k${i}`), { outcomes: 40 }],
     outcomes: [(i: number) => inSession(i, 1), { outcomes: 40 }],
@@ -98,7 +98,7 @@ Deno.test("an owner that fills the idempotency table leaves room for the others"
   }
 });
 
-Deno.test("owned writes share entries, and have the results of single entries", () => {
+Deno.test("writes with owners have the same results in batched entries as in separate entries", () => {
   const random = generator(testSeed());
   const [shared, single] = [new Driver(Level.Owners), new Driver(Level.Owners)];
   for (let step = 1; step <= 300; step++) {
@@ -136,7 +136,7 @@ const attach = (key: string, lease: number): TxnOperation => ({
   expiry: { kind: "lease", lease },
 });
 
-Deno.test("an owner that takes all its leases leaves room for the others", () => {
+Deno.test("an owner that fills its lease quota leaves capacity for other owners", () => {
   const driver = new Driver(Level.Owners);
   for (let i = 0; i < LEASES_MAX; i++) {
     assertEquals(run(driver, { owner: A }, [grant("a")]).kind, "txn");
@@ -150,7 +150,7 @@ Deno.test("an owner that takes all its leases leaves room for the others", () =>
   assertEquals(run(driver, { owner: A }, [grant("a")]).kind, "txn");
 });
 
-Deno.test("an owner that takes all its leased keys leaves room for the others", () => {
+Deno.test("an owner that fills its quota of leased keys leaves capacity for other owners", () => {
   for (const level of [Level.Owners - 1, Level.Owners]) {
     const driver = new Driver(level);
     const lease = run(driver, { owner: A }, [grant("a")]).revision;

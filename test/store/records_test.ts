@@ -19,7 +19,7 @@ function viewsOf(records: Records, start = "", end?: string, reverse = false): R
   try {
     return [...records.range(start, end, reverse)].map((record) => record.view());
   } catch (cause) {
-    throw new AssertionError("what stands in a record is no record", { cause });
+    throw new AssertionError("a stored record is corrupt", { cause });
   }
 }
 
@@ -41,13 +41,13 @@ function firstDueOf(model: Model): RecordView | undefined {
 }
 
 const SHAPES = [
-  { name: "few keys, many replaced", keys: 200, steps: 12_000, valueMax: 2_000 },
-  { name: "many keys that come and go", keys: 8_000, steps: 16_000, valueMax: 60 },
+  { name: "few keys, many overwrites", keys: 200, steps: 12_000, valueMax: 2_000 },
+  { name: "many keys, inserted and removed", keys: 8_000, steps: 16_000, valueMax: 60 },
   { name: "values as large as pages", keys: 20, steps: 300, valueMax: 1_200_000 },
 ];
 
 for (const { name, keys, steps, valueMax } of SHAPES) {
-  Deno.test(`Records hold what a map holds, and clones what it held: ${name}`, () => {
+  Deno.test(`Records matches a map, and clones keep their contents: ${name}`, () => {
     const random = generator(testSeed());
     const records = new Records();
     const model: Model = new Map();
@@ -102,11 +102,14 @@ for (const { name, keys, steps, valueMax } of SHAPES) {
     for (const clone of clones) assertSame(viewsOf(clone.records), clone.expected, "a late clone");
     const { heldBytes, liveBytes } = records.heap;
     // The bound allows for the tolerated garbage (20%, or a fixed minimum) and the open pages.
-    assert(heldBytes < liveBytes * 1.25 + 3e6, `${heldBytes} bytes hold ${liveBytes}`);
+    assert(
+      heldBytes < liveBytes * 1.25 + 3e6,
+      `${heldBytes} bytes of pages for ${liveBytes} live bytes`,
+    );
   });
 }
 
-Deno.test("Records that were only removed from give the room back by tidying, in bounded steps", () => {
+Deno.test("tidy() reclaims the space of removed records in bounded steps", () => {
   const records = new Records();
   const value = "v".repeat(1000);
   const common = { value, contentType: "t", expiresAtMs: undefined };
@@ -124,14 +127,17 @@ Deno.test("Records that were only removed from give the room back by tidying, in
     records.tidy(1_000_000);
   }
   const { heldBytes, liveBytes } = records.heap;
-  assert(heldBytes < liveBytes * 1.03 + 3e6, `${heldBytes} bytes hold ${liveBytes}`);
+  assert(
+    heldBytes < liveBytes * 1.03 + 3e6,
+    `${heldBytes} bytes of pages for ${liveBytes} live bytes`,
+  );
   assertEquals(records.size, 18_000);
   for (let i = 1; i <= 20_000; i++) {
     assertEquals(records.get(`k${i}`)?.revision, i % 10 === 0 ? undefined : i);
   }
 });
 
-Deno.test("a clone and what it was made from can both go on", () => {
+Deno.test("a clone and its origin can both be modified independently", () => {
   const records = new Records();
   const set = (into: Records, key: string, revision: number) =>
     into.set({
@@ -153,7 +159,7 @@ Deno.test("a clone and what it was made from can both go on", () => {
   assertEquals([records.size, clone.size], [1500, 3000]);
 });
 
-Deno.test("Records refuse a key that no leader lets into a log, and stay as they were", () => {
+Deno.test("Records rejects a key that is too long, and stays unchanged", () => {
   const records = new Records();
   const record = { value: "", contentType: "t", revision: 1, createRevision: 1 };
   const key = "k".repeat(4097);
@@ -162,8 +168,8 @@ Deno.test("Records refuse a key that no leader lets into a log, and stay as they
 });
 
 for (const together of [false, true]) {
-  const how = together ? "inserted together" : "inserted one by one";
-  Deno.test(`KeyTable says so when it leaves out keys that were made to collide, ${how}`, () => {
+  const how = together ? "inserted in bulk" : "inserted one by one";
+  Deno.test(`KeyTable reports a possible miss for colliding keys that it omits, ${how}`, () => {
     const wanted = { slot: 0 };
     const table = new KeyTable((slot) => slot === wanted.slot);
     const random = generator(testSeed());

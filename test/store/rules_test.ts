@@ -17,7 +17,7 @@ import { bareKey, Driver, imageOf, inSession, loaded, put, type PutExtra } from 
 
 // ------------------------------------------------------------------- sessions and idempotency keys
 
-Deno.test("16: an outcome at or below acknowledged-through is dropped when that is applied", () => {
+Deno.test("session-retention: an acknowledged result is dropped when the acknowledgement is applied", () => {
   const driver = new Driver();
   driver.apply(put("a", "1"), 0, inSession(1, 1));
   driver.apply(put("a", "2"), 0, inSession(1, 2));
@@ -26,7 +26,7 @@ Deno.test("16: an outcome at or below acknowledged-through is dropped when that 
   assertEquals(driver.store.freeze().dedupe.outcomeCount, 1);
 });
 
-Deno.test("16: a sequence at or below acknowledged-through is stale, and never executed", () => {
+Deno.test("session-retention: an acknowledged sequence number is stale and is never executed", () => {
   const driver = new Driver();
   driver.apply(put("a", "1"), 0, inSession(1, 5, 4));
   for (const sequence of [1, 4]) {
@@ -37,14 +37,14 @@ Deno.test("16: a sequence at or below acknowledged-through is stale, and never e
   assertEquals(driver.store.get("a")?.value, "1");
 });
 
-Deno.test("16: acknowledged-through never runs back", () => {
+Deno.test("session-retention: the acknowledged sequence number never decreases", () => {
   const driver = new Driver();
   driver.apply(put("a", "1"), 0, inSession(1, 5, 4));
   driver.apply(put("a", "2"), 0, inSession(1, 6, 1));
   assertEquals(driver.apply(put("a", "3"), 0, inSession(1, 3)).result.kind, "idempotency-stale");
 });
 
-Deno.test("16: sessions are apart from each other, and from bare keys", () => {
+Deno.test("session-retention: sessions are isolated from each other and from sessionless keys", () => {
   const driver = new Driver();
   driver.apply(put("a", "1"), 0, inSession(1, 1));
   assertEquals(driver.apply(put("a", "2"), 0, inSession(2, 1)).replayed, false);
@@ -53,7 +53,7 @@ Deno.test("16: sessions are apart from each other, and from bare keys", () => {
   assertEquals(driver.apply(put("a", "1"), 0, inSession(1, 1)).replayed, true);
 });
 
-Deno.test("16: a bare key is kept for five minutes of partition time, from its first use", () => {
+Deno.test("session-retention: a sessionless key expires five minutes after its first use", () => {
   const driver = new Driver();
   driver.apply(put("a"), 1000, bareKey("k"));
   assertEquals(driver.apply(put("a"), 100_000, bareKey("k")).replayed, true);
@@ -62,7 +62,7 @@ Deno.test("16: a bare key is kept for five minutes of partition time, from its f
   assertEquals(driver.apply(put("a"), 301_001, bareKey("k")).appliedIndex, 4);
 });
 
-Deno.test("16: a session is kept for five minutes of partition time after its last use", () => {
+Deno.test("session-retention: a session expires five minutes after its last use", () => {
   const driver = new Driver();
   driver.apply(put("a"), 0, inSession(1, 1));
   driver.apply(put("a"), 299_999, inSession(1, 2));
@@ -86,7 +86,7 @@ function admits(dedupe: Dedupe, idempotency: Idempotency, timeMs: number, level?
 const few = { sessions: 20, sharedSessions: 400, outcomes: 200, sizeBytes: 100_000 };
 const level = Level.OutcomeShares;
 
-Deno.test("16: a table full of live outcomes refuses, forgets none, and takes again later", () => {
+Deno.test("session-retention: a full table rejects writes until results expire, and evicts none", () => {
   const dedupe = new Dedupe(few);
   for (let i = 0; i < few.outcomes; i++) admits(dedupe, bareKey(`k${i}`), 0);
   assertEquals(dedupe.outcomeCount, few.outcomes);
@@ -98,7 +98,7 @@ Deno.test("16: a table full of live outcomes refuses, forgets none, and takes ag
   assertEquals(admits(dedupe, bareKey("k199", 2), 300_000), "new"); // The key has expired, but has not been purged yet.
 });
 
-Deno.test("16: the table is bounded in bytes", () => {
+Deno.test("session-retention: the table is bounded in bytes", () => {
   const dedupe = new Dedupe(few);
   const results = Array.from({ length: 128 }, () => ({ kind: "get" as const, revision: 0 }));
   const large: CommandResult = { kind: "txn", succeeded: true, revision: 1, results };
@@ -110,7 +110,7 @@ Deno.test("16: the table is bounded in bytes", () => {
   assert(dedupe.sizeBytes < few.sizeBytes + 8192);
 });
 
-Deno.test("16: below level OutcomeShares sessions are bounded in count, and idle ones make room", () => {
+Deno.test("session-retention: below level OutcomeShares, sessions are limited until idle ones expire", () => {
   const dedupe = new Dedupe(few);
   for (let i = 0; i < few.sessions; i++) admits(dedupe, inSession(i, 1), i);
   const next = inSession(few.sessions, 1);
@@ -119,7 +119,7 @@ Deno.test("16: below level OutcomeShares sessions are bounded in count, and idle
   assertEquals(admits(dedupe, next, IDEMPOTENCY_RETENTION_MS), "new");
 });
 
-Deno.test("16: one-time clients and bare keys leave room for each other, and for the next client", () => {
+Deno.test("session-retention: sessions and sessionless keys have separate quotas", () => {
   const dedupe = new Dedupe(few);
   const count = 2 * few.sessions;
   for (let i = 0; i < count; i++) admits(dedupe, inSession(i, 1), i, level);
@@ -130,7 +130,7 @@ Deno.test("16: one-time clients and bare keys leave room for each other, and for
   assertEquals(admits(dedupe, inSession(count, 1), 40_100, level), "new");
 });
 
-Deno.test("16: a session takes half of the room at most", () => {
+Deno.test("session-retention: one session uses at most half of the quota", () => {
   const dedupe = new Dedupe(few);
   let count = 0;
   while (admits(dedupe, inSession(1, count + 1), 0, level) === "new") count++;
@@ -141,7 +141,7 @@ Deno.test("16: a session takes half of the room at most", () => {
   assertEquals(admits(dedupe, inSession(1, count + 2, 1), 0, level), "new");
 });
 
-Deno.test("16: sessions whose outcomes were acknowledged go first, and take no room of others", () => {
+Deno.test("session-retention: idle sessions without results are evicted first", () => {
   const dedupe = new Dedupe(few);
   for (let i = 0; i < few.sharedSessions; i++) {
     admits(dedupe, inSession(i, 1, i === 0 ? 0 : 1), 0, level);
@@ -155,7 +155,7 @@ Deno.test("16: sessions whose outcomes were acknowledged go first, and take no r
   assertEquals(admits(dedupe, inSession(0, 1), IDEMPOTENCY_SPENT_MS_MIN, level), "replay");
 });
 
-Deno.test("16: a table goes on from an image as it would have without one", () => {
+Deno.test("session-retention: a table loaded from a snapshot behaves like the original", () => {
   const step = (driver: Driver) => {
     driver.apply(put("a"), 1000, inSession(1, 4, 3));
     driver.apply(put("a"), 1000, inSession(2, 9, 9));
@@ -175,7 +175,7 @@ Deno.test("16: a table goes on from an image as it would have without one", () =
   assertEquals(step(copy), step(begun()));
 });
 
-Deno.test("16: an idle session is past, too, before its purge has come", () => {
+Deno.test("session-retention: an idle session expires even before it is purged", () => {
   const dedupe = new Dedupe();
   admits(dedupe, inSession(1, 1), 0);
   admits(dedupe, inSession(1, 3, 2), 0);
@@ -187,7 +187,7 @@ Deno.test("16: an idle session is past, too, before its purge has come", () => {
   assertEquals([dedupe.sessionCount, dedupe.outcomeCount, dedupe.purgeCount], [1, 2, 1]);
 });
 
-Deno.test("16: what is past its retention goes in bounded steps", () => {
+Deno.test("session-retention: expired results are purged in bounded steps", () => {
   const dedupe = new Dedupe();
   for (let i = 0; i < 1000; i++) admits(dedupe, bareKey(`k${i}`), 0);
   dedupe.purge(IDEMPOTENCY_RETENTION_MS);
@@ -197,7 +197,7 @@ Deno.test("16: what is past its retention goes in bounded steps", () => {
   assertEquals([dedupe.outcomeCount, dedupe.sizeBytes], [0, 0]);
 });
 
-Deno.test("17: an equal request replays the first status and revision, and is not executed", () => {
+Deno.test("request-fingerprint: an identical request replays the first result without executing", () => {
   const driver = new Driver();
   const first = driver.apply(put("a", "1"), 0, bareKey("k"));
   driver.put("a", "2");
@@ -208,7 +208,7 @@ Deno.test("17: an equal request replays the first status and revision, and is no
   assertEquals(driver.lastEvents(), []);
 });
 
-Deno.test("17: another request under the same key or sequence is refused, the first one kept", () => {
+Deno.test("request-fingerprint: a different request with the same key or sequence is rejected", () => {
   const driver = new Driver();
   for (
     const [mine, other] of [
@@ -224,7 +224,7 @@ Deno.test("17: another request under the same key or sequence is refused, the fi
   }
 });
 
-Deno.test("17: a failed condition, an absent key and a failed transaction are outcomes", () => {
+Deno.test("request-fingerprint: failed conditions, absent keys and false comparisons are cached", () => {
   const driver = new Driver();
   driver.put("a", "1");
   const commands: Command[] = [
@@ -247,7 +247,7 @@ Deno.test("17: a failed condition, an absent key and a failed transaction are ou
   });
 });
 
-Deno.test("17: a replayed transaction returns revisions, not values", () => {
+Deno.test("request-fingerprint: a replayed format-1 transaction returns revisions, not values", () => {
   const driver = new Driver();
   driver.put("a", "secret");
   const command: Command = {
@@ -264,7 +264,7 @@ Deno.test("17: a replayed transaction returns revisions, not values", () => {
   ]);
 });
 
-Deno.test("17: the table is in snapshots and in the state hash", () => {
+Deno.test("request-fingerprint: the idempotency table is in snapshots and in the state hash", () => {
   const plain = new Driver();
   const keyed = new Driver();
   plain.apply(put("a", "1"), 0);
@@ -284,7 +284,7 @@ Deno.test("17: the table is in snapshots and in the state hash", () => {
 
 // ------------------------------------------------------------------------------------------ expiry
 
-Deno.test("18: partition time never runs back, whatever a leader writes", () => {
+Deno.test("partition-time: time never decreases, whatever a leader writes", () => {
   const driver = new Driver();
   driver.put("a", "1", { ttlMs: 100 }, 1000);
   driver.advance(1100);
@@ -295,7 +295,7 @@ Deno.test("18: partition time never runs back, whatever a leader writes", () => 
   assertEquals(driver.store.get("b")?.expiresAtMs, 1200);
 });
 
-Deno.test("19: reads, conditions, compares and scans treat expiry <= partition time as absent", () => {
+Deno.test("logical-expiry: reads, conditions, comparisons and scans treat an expired key as absent", () => {
   const driver = new Driver();
   driver.put("a", "1", { ttlMs: 100 }, 1000);
   driver.put("b", "1", {}, 1099);
@@ -326,7 +326,7 @@ Deno.test("19: reads, conditions, compares and scans treat expiry <= partition t
   assertEquals(driver.apply({ kind: "delete", key: "a" }).result, { kind: "not-found" });
 });
 
-Deno.test("19: a write to an unreaped key emits its expire first, in the same entry", () => {
+Deno.test("logical-expiry: a write to an unreaped key emits its expire event first, in the same entry", () => {
   const driver = new Driver();
   const expiring = () => driver.put("a", "1", { ttlMs: 10 }, driver.timeMs + 10);
   expiring();
@@ -344,7 +344,7 @@ Deno.test("19: a write to an unreaped key emits its expire first, in the same en
   assertEquals(driver.lastEvents(), ["expire a", "put a"]);
 });
 
-Deno.test("19: a put without ttl clears it, one with ttl counts from its own apply", () => {
+Deno.test("logical-expiry: a put without a TTL clears it, and a put with a TTL restarts it", () => {
   const driver = new Driver();
   driver.put("a", "1", { ttlMs: 100 }, 1000);
   driver.put("a", "2", { ttlMs: 100 }, 1050);
@@ -357,7 +357,7 @@ Deno.test("19: a put without ttl clears it, one with ttl counts from its own app
   assertEquals(driver.store.get("a")?.value, "3");
 });
 
-Deno.test("19: keys due at once are reaped in bounded batches, oldest first, each with its event", () => {
+Deno.test("logical-expiry: expired keys are reaped in bounded batches, oldest first, with events", () => {
   const driver = new Driver();
   const count = 20_000;
   const limit = 1000;
@@ -373,7 +373,7 @@ Deno.test("19: keys due at once are reaped in bounded batches, oldest first, eac
     assertEquals(events.length, limit);
     for (const { key, kind } of events) {
       const due = 1 + (Number(key.slice(1)) * 7919) % count;
-      assert(kind === "expire" && due > last, "due times ascend");
+      assert(kind === "expire" && due > last, "keys must be reaped in order of expiry");
       last = due;
     }
   }
@@ -381,7 +381,7 @@ Deno.test("19: keys due at once are reaped in bounded batches, oldest first, eac
   assertEquals([driver.store.size, driver.store.nextExpiryMs()], [0, undefined]);
 });
 
-Deno.test("19: a key is not reaped before its time, nor twice", () => {
+Deno.test("logical-expiry: a key is reaped neither early nor twice", () => {
   const driver = new Driver();
   driver.put("a", "1", { ttlMs: 100 }, 1000);
   assertEquals(driver.apply({ kind: "expire", limit: 10 }, 1099).result, {
@@ -394,7 +394,7 @@ Deno.test("19: a key is not reaped before its time, nor twice", () => {
   assertEquals(driver.lastEvents(), ["put a"]);
 });
 
-Deno.test("19: the longest ttl still makes an expiry that snapshots carry", () => {
+Deno.test("logical-expiry: the longest TTL yields an expiry that snapshots can encode", () => {
   const driver = new Driver();
   driver.put("a", "1", { ttlMs: Number.MAX_SAFE_INTEGER }, 1_000_000);
   const hash = driver.hash();
@@ -405,7 +405,7 @@ Deno.test("19: the longest ttl still makes an expiry that snapshots carry", () =
 
 // ----------------------------------------------------------------------------------- watch history
 
-Deno.test("22: positions are (revision, sub-index), and no event after one is left out", () => {
+Deno.test("replicated-watch-history: resuming at any (revision, sub-index) skips no event", () => {
   const driver = new Driver();
   for (let i = 0; i < 50; i++) {
     const operations = Array.from({ length: i % 4 }, (_, j) => ({
@@ -445,7 +445,7 @@ function assertNoGap(driver: Driver, everything: readonly WatchEvent[]): void {
   }
 }
 
-Deno.test("22: the history is bounded in events, without a gap, and the same from an image", () => {
+Deno.test("replicated-watch-history: the event limit leaves no gap, before and after a snapshot", () => {
   const driver = new Driver();
   const everything: WatchEvent[] = [];
   driver.store.listen((event) => everything.push(event));
@@ -458,7 +458,7 @@ Deno.test("22: the history is bounded in events, without a gap, and the same fro
   assertNoGap(driver, everything);
 });
 
-Deno.test("22: the history is bounded in bytes, and keeps the newest event whatever its size", () => {
+Deno.test("replicated-watch-history: the byte limit drops the oldest events and keeps the newest", () => {
   const driver = new Driver();
   const value = "v".repeat(1 << 20);
   const everything: WatchEvent[] = [];
@@ -477,7 +477,7 @@ Deno.test("22: the history is bounded in bytes, and keeps the newest event whate
   assertEquals(driver.store.eventsAfter(everything.at(-17)!, 100), undefined);
 });
 
-Deno.test("22: a watch goes on over a snapshot taken on another replica", () => {
+Deno.test("replicated-watch-history: a watch resumes on a replica that loaded a snapshot", () => {
   const driver = new Driver();
   for (let i = 0; i < 10; i++) driver.put(`k${i}`, "v", { ttlMs: 5 } as PutExtra, i);
   const position = { revision: 4, subIndex: 0 };
@@ -488,7 +488,7 @@ Deno.test("22: a watch goes on over a snapshot taken on another replica", () => 
 
 // ------------------------------------------------------------------------------------------ ranges
 
-Deno.test("23: over the range limit the whole transaction fails when applied, and nothing is done", () => {
+Deno.test("tagged-ranges: a transaction over the range limit fails and changes nothing", () => {
   const driver = new Driver();
   for (let i = 0; i <= TXN_RANGE_KEYS_MAX; i++) driver.put(`{t}${i}`);
   driver.put("{t}x", "expiring", { ttlMs: 1 });

@@ -77,7 +77,7 @@ function inEntries(value: unknown, entries: readonly { start: number; count: num
   }));
 }
 
-Deno.test("changes do in shared entries what they do in entries of their own", () => {
+Deno.test("writes have the same effects in batched entries as in separate entries", () => {
   const seed = testSeed();
   let shared = 0;
   const anyChange = fc.record({
@@ -114,10 +114,10 @@ Deno.test("changes do in shared entries what they do in entries of their own", (
     }),
     { seed, numRuns: 300 },
   );
-  assert(shared > 50, `only ${shared} shared entries`);
+  assert(shared > 50, `only ${shared} batched entries`);
 });
 
-Deno.test("an entry names a key at most once, however the change is encoded", () => {
+Deno.test("an entry names a key at most once, however the write is encoded", () => {
   const change = (command: Command, idempotency?: Idempotency): Change =>
     idempotency === undefined ? { timeMs: 0, command } : { timeMs: 0, command, idempotency };
   const key = "a".repeat(300);
@@ -147,7 +147,7 @@ Deno.test("an entry names a key at most once, however the change is encoded", ()
   assertEquals(counts, [2, 1, 1]);
 });
 
-Deno.test("an entry is closed by its count and by its size, and all of it is there", () => {
+Deno.test("a batched entry is limited in count and size, and no write is lost", () => {
   const many = Array.from({ length: 2500 }, (_, i) => ({ timeMs: 0, command: put(`key-${i}`) }));
   const entries = entriesOf(many);
   assert(entries.every(({ count }) => count <= SHARED_CHANGES_MAX));

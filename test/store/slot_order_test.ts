@@ -8,10 +8,9 @@ import { generator } from "./random.ts";
 import { testSeed } from "./support.ts";
 
 const SHAPES: Record<string, (random: (below: number) => number) => string> = {
-  "of few bytes": (random) =>
-    Array.from({ length: random(11) }, () => "\0a\xff"[random(3)]).join(""),
+  "short": (random) => Array.from({ length: random(11) }, () => "\0a\xff"[random(3)]).join(""),
   "numbered": (random) => `a long name that all share ${String(random(4000)).padStart(9, "0")}`,
-  "of families": (random) => `${"family".repeat(random(6))}/${random(900)}`,
+  "nested-prefix": (random) => `${"family".repeat(random(6))}/${random(900)}`,
 };
 
 function probeFor(key: string): KeyProbe {
@@ -21,7 +20,7 @@ function probeFor(key: string): KeyProbe {
 }
 
 for (const [name, keyFrom] of Object.entries(SHAPES)) {
-  Deno.test(`SlotOrder keeps keys ${name} in order while they come and go`, () => {
+  Deno.test(`SlotOrder keeps ${name} keys sorted during random inserts and removals`, () => {
     const random = generator(testSeed());
     /** Key of each slot. */
     const keys: string[] = [];
@@ -62,9 +61,9 @@ for (const [name, keyFrom] of Object.entries(SHAPES)) {
   });
 }
 
-Deno.test("SlotOrder appends what stands after all others, and nothing else", () => {
+Deno.test("SlotOrder.append() accepts only a key that is greater than all others", () => {
   const random = generator(testSeed());
-  const keys = [...new Set(Array.from({ length: 3000 }, () => SHAPES["of families"](random)))]
+  const keys = [...new Set(Array.from({ length: 3000 }, () => SHAPES["nested-prefix"](random)))]
     .sort();
   const order = new SlotOrder((slot, into) => into.takeKey(keys[slot]));
   for (const [slot, key] of keys.entries()) {

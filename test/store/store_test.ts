@@ -27,7 +27,7 @@ Deno.test("Store.apply() creates, replaces, deletes, and reports revisions", () 
   assertEquals(driver.store.get("a")?.createRevision, 5);
 });
 
-Deno.test("Store.apply() holds every condition to the live record", () => {
+Deno.test("Store.apply() evaluates every condition against the live record", () => {
   const driver = new Driver();
   const tried = (condition: Condition) => driver.put("a", "1", { condition }).result;
   assertEquals(tried(present), { kind: "condition-failed", revision: 0 });
@@ -43,7 +43,7 @@ Deno.test("Store.apply() holds every condition to the live record", () => {
   assertEquals(removal(present), { kind: "condition-failed", revision: 0 });
 });
 
-Deno.test("Store.apply() changes nothing and shows no event where a condition fails", () => {
+Deno.test("Store.apply() changes nothing and emits no event if a condition fails", () => {
   const driver = new Driver();
   driver.put("a", "1", { ttlMs: 100 });
   const before = driver.store.get("a");
@@ -54,7 +54,7 @@ Deno.test("Store.apply() changes nothing and shows no event where a condition fa
   assertEquals(driver.store.get("a"), before);
 });
 
-Deno.test("touch changes the time to live, keeps the value, and makes a revision", () => {
+Deno.test("touch changes the TTL and the revision, and keeps the value", () => {
   const driver = new Driver();
   driver.put("a", "1", { ttlMs: 100 }, 1000);
   const touched = driver.apply({ kind: "touch", key: "a", ttlMs: 500 }, 1050).result;
@@ -66,7 +66,7 @@ Deno.test("touch changes the time to live, keeps the value, and makes a revision
   assertEquals(driver.apply({ kind: "touch", key: "b" }).result, { kind: "not-found" });
 });
 
-Deno.test("txn takes one branch, in order, and shares one revision", () => {
+Deno.test("txn executes one branch in order, at a single revision", () => {
   const driver = new Driver();
   driver.put("{t}a", "1");
   const compares: TxnCompare[] = [
@@ -105,7 +105,7 @@ Deno.test("txn takes one branch, in order, and shares one revision", () => {
   assertEquals(driver.store.size, 0);
 });
 
-Deno.test("txn compares a missing key as revision 0, and its value with nothing", () => {
+Deno.test("txn compares an absent key as revision 0, and its value as unequal to everything", () => {
   const driver = new Driver();
   driver.put("a", "m");
   const holds = (compare: TxnCompare) => {
@@ -135,7 +135,7 @@ Deno.test("txn compares a missing key as revision 0, and its value with nothing"
   ]);
 });
 
-Deno.test("txn tells a key that has been absent all the time from one that came and went", () => {
+Deno.test("absentSince distinguishes a key that stayed absent from one that was created and deleted", () => {
   const driver = new Driver(Level.Absences);
   const holds = (key: string, revision: number) => {
     const compares = [{ target: "absentSince", key, revision }] as const;
@@ -147,13 +147,13 @@ Deno.test("txn tells a key that has been absent all the time from one that came 
   driver.apply({ kind: "delete", key: "lock" });
   assertEquals([1, 2, 3].map((revision) => holds("lock", revision)), [false, true, true]);
   assertEquals(holds("loch", 0), true);
-  assertEquals(holds("old", 3), false, "it is there");
+  assertEquals(holds("old", 3), false, "the key exists");
   driver.advance(5);
   assertEquals(holds("old", 3), true);
   driver.reload();
   assertEquals([holds("lock", 1), holds("lock", 2)], [false, true]);
   for (let i = 0; i <= HISTORY_EVENTS_MAX; i++) driver.put("other");
-  assertEquals(holds("lock", 2), false, "the history is too short to tell");
+  assertEquals(holds("lock", 2), false, "the history does not reach back far enough");
   assertEquals(holds("lock", driver.index), true);
 });
 
@@ -173,7 +173,7 @@ Deno.test("Store.scan() returns [start, end) in byte order, or its reverse", () 
   assertEquals([...new Driver().store.scan("", "z", true)], []);
 });
 
-Deno.test("Store.scan() shows the state of its call, not of its first step", () => {
+Deno.test("Store.scan() sees the state at the time of the call, not of the first iteration", () => {
   const driver = new Driver();
   driver.put("a", "1");
   const scan = driver.store.scan("", undefined);
@@ -195,7 +195,7 @@ Deno.test("Store.listen() is called with every event, in order", () => {
   assertEquals(heard.length, 4);
 });
 
-Deno.test("Store.apply() refuses an index that it has applied, and bytes of nobody", () => {
+Deno.test("Store.apply() rejects an already applied index and a malformed entry", () => {
   const driver = new Driver();
   driver.put("a");
   assertThrows(

@@ -50,7 +50,7 @@ function kindOf(driver: Driver, command: Command): string {
   return result.kind === "unprepared" ? result.reason : result.kind;
 }
 
-Deno.test("a prepared transaction changes nothing until it is settled, at that entry's revision", () => {
+Deno.test("a prepared transaction changes nothing until it commits, at the commit's revision", () => {
   const one = driver();
   one.put("a", "old");
   assertEquals(kindOf(one, prepare(1, writes("a", "b"))), "prepared");
@@ -62,7 +62,7 @@ Deno.test("a prepared transaction changes nothing until it is settled, at that e
   assertEquals([kindOf(one, settle(1)), one.store.transactions.locks.size], ["settled", 0]);
 });
 
-Deno.test("an aborted one leaves nothing but free keys", () => {
+Deno.test("an aborted transaction changes nothing and releases its locks", () => {
   const one = driver();
   one.apply(prepare(1, writes("a")));
   assertEquals(kindOf(one, settle(1, false)), "settled");
@@ -70,7 +70,7 @@ Deno.test("an aborted one leaves nothing but free keys", () => {
   assertEquals(kindOf(one, { kind: "ask", attempt: attempt(1) }), "never");
 });
 
-Deno.test("what touches a locked key is refused and not remembered; other keys go on", () => {
+Deno.test("a command that conflicts with a lock gets an uncached busy, and other keys are unaffected", () => {
   const one = driver();
   one.put("read", "1");
   const txn: TxnCommand = { ...writes("new"), compares: exists("read").compares };
@@ -114,7 +114,7 @@ Deno.test("what touches a locked key is refused and not remembered; other keys g
   assertEquals(one.apply(put("read"), 0, bareKey("again")).replayed, false);
 });
 
-Deno.test("changes that share an entry are refused one by one", () => {
+Deno.test("in a batched entry, only the write to a locked key is rejected", () => {
   const one = driver();
   one.apply(prepare(1, writes("b")));
   const changes = ["a", "b", "c"].map((key) => encodeEnvelope({ timeMs: 0, command: put(key) }));
@@ -130,7 +130,7 @@ Deno.test("changes that share an entry are refused one by one", () => {
   assertEquals([0, 1, 2].map((place) => results.at(place).result.kind), ["put", "busy", "put"]);
 });
 
-Deno.test("what is said never to happen does not: an ask is a promise, for earlier attempts, too", () => {
+Deno.test("a status of never bars that attempt and the node's earlier attempts from being prepared", () => {
   const one = driver();
   assertEquals(kindOf(one, { kind: "ask", attempt: attempt(5) }), "never");
   one.reload();
@@ -147,7 +147,7 @@ Deno.test("what is said never to happen does not: an ask is a promise, for earli
   assertEquals(kindOf(one, { kind: "ask", attempt: attempt(6) }), "never");
 });
 
-Deno.test("a refusal for good is remembered: the late first attempt of the request gets it, too", () => {
+Deno.test("a false comparison is cached, so a delayed first attempt of the request also fails", () => {
   const one = driver();
   const request = inSession(1, 1);
   assertEquals(one.apply(prepare(2, exists("a")), 0, request).result.kind, "txn");
@@ -157,7 +157,7 @@ Deno.test("a refusal for good is remembered: the late first attempt of the reque
   assertEquals(one.store.transactions.preparedCount, 0);
 });
 
-Deno.test("a commit is the outcome of its request from the settling on; an abort is none", () => {
+Deno.test("a commit is cached as the request's result, and an abort is not", () => {
   const one = driver();
   const request = bareKey("k");
   one.apply(prepare(1, writes("a")), 0, request);
@@ -175,7 +175,7 @@ Deno.test("a commit is the outcome of its request from the settling on; an abort
   assertEquals(one.store.figures().rememberedOutcomes, 2);
 });
 
-Deno.test("the time of a locked key does not end", () => {
+Deno.test("a locked key is not reaped, and blocks readers once it has expired", () => {
   const one = driver();
   one.put("a", "v", { ttlMs: 100 });
   one.put("b", "v", { ttlMs: 100 });
@@ -197,7 +197,7 @@ Deno.test("the time of a locked key does not end", () => {
   assertEquals(one.lastEvents(), ["expire a"]);
 });
 
-Deno.test("a time to live counts from the vote", () => {
+Deno.test("a TTL counts from the prepare, not from the commit", () => {
   const one = driver();
   const [operation] = writes("a").then;
   const txn = { ...writes(), then: [{ ...operation, ttlMs: 500 } as TxnOperation] };
@@ -206,7 +206,7 @@ Deno.test("a time to live counts from the vote", () => {
   assertEquals([one.store.get("a")?.expiresAtMs, one.store.timeMs], [1500, 1400]);
 });
 
-Deno.test("a clearing and a scan stop before a key of which it is not known what it will hold", () => {
+Deno.test("a scan and a range deletion stop before a locked key", () => {
   const one = driver();
   for (const key of ["a", "b", "d", "e"]) one.put(key);
   one.apply(prepare(1, writes("c")));
@@ -231,7 +231,7 @@ Deno.test("a clearing and a scan stop before a key of which it is not known what
   assertEquals([...one.store.scan("", undefined)].map(({ value }) => value), ["d!"]);
 });
 
-Deno.test("reads of several keys and ranges name the locked ones that they would show", () => {
+Deno.test("a multi-get reports the locked keys that its result would cover", () => {
   const one = driver();
   for (const key of ["a", "b", "d"]) one.put(key);
   one.apply(prepare(1, writes("c")));
@@ -247,7 +247,7 @@ Deno.test("reads of several keys and ranges name the locked ones that they would
   assertEquals(locked([], [{ ...range, reverse: true, limit: 2 }]), ["c"]);
 });
 
-Deno.test("a key that is about to change does not count as unchanged", () => {
+Deno.test("read-set validation fails for a key with an exclusive lock", () => {
   const one = driver();
   one.put("a");
   const seen = { appliedIndex: one.index, keys: [{ key: "a", revision: one.index }] };
@@ -258,7 +258,7 @@ Deno.test("a key that is about to change does not count as unchanged", () => {
   assertEquals(one.store.isUnchanged(seen), false);
 });
 
-Deno.test("keys of a lease may end, and can't be locked", () => {
+Deno.test("a prepare that involves a leased key is rejected", () => {
   const one = driver();
   const key = "{t}a";
   const [operation] = writes(key).then;
@@ -272,7 +272,7 @@ Deno.test("keys of a lease may end, and can't be locked", () => {
   assertEquals(kindOf(one, prepare(1, exists(key))), "leased");
 });
 
-Deno.test("what was prepared with a lost partition can be given up", () => {
+Deno.test("abandon aborts only the parts that involve the lost partition", () => {
   const one = driver();
   one.apply(prepare(1, writes("a")));
   const other = { ...prepare(2, writes("b")), participants: [2, 3] } as Command;
@@ -307,7 +307,7 @@ const spread: fc.Arbitrary<Command> = fc.oneof(
   fc.constant({ kind: "abandon", partition: 3 } as const),
 );
 
-Deno.test("a log leads to the same state whatever images were loaded on the way", () => {
+Deno.test("a log with two-phase commits reaches the same state when snapshots are reloaded", () => {
   const step = fc.record({
     command: fc.oneof(spread, anyCommand(words)),
     keyed: fc.option(fc.constantFrom("k", "l"), { nil: undefined }),
@@ -345,7 +345,7 @@ function plain(result: TxnOperationResult | undefined): unknown {
   }));
 }
 
-Deno.test("a transaction that is split at random does what the whole one does", () => {
+Deno.test("a random transaction has the same effect when it is split across two partitions", () => {
   const ofFirst = (key: string) => key < "c";
   const commands = fc.array(
     spanning.filter((txn) =>

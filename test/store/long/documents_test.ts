@@ -57,7 +57,7 @@ function watched(driver: Driver, documents: "all" | "latest" | undefined, revisi
   }
 }
 
-Deno.test("get and previous return a long value as it was at that operation", () => {
+Deno.test("get and previous return a large collection as of that operation", () => {
   const driver = new Driver(Level.LongDocuments);
   run(driver, [create("a", ["x", "y"])]);
   assertEquals(run(driver, [{ kind: "get", key: "a" }]).results[0].record.value, '["x","y"]');
@@ -76,7 +76,7 @@ Deno.test("get and previous return a long value as it was at that operation", ()
   );
 });
 
-Deno.test("comparisons see the document of a long value, in both entry formats", () => {
+Deno.test("comparisons use the JSON of a large collection in both entry formats", () => {
   const driver = new Driver(Level.LongDocuments);
   run(driver, [create("a", ["x"])]);
   for (const then of [[], [{ kind: "delete", key: "b", previous: true }]] as TxnOperation[][]) {
@@ -92,7 +92,7 @@ Deno.test("comparisons see the document of a long value, in both entry formats",
   }
 });
 
-Deno.test("below the feature level a transaction sees only the mark, as in old logs", () => {
+Deno.test("below level LongDocuments a transaction sees only the marker, as in old logs", () => {
   const driver = new Driver(Level.LongDocuments - 1);
   run(driver, [create("a", ["x"])]);
   const compares = [{ target: "value", key: "a", operator: "=", value: plain('["x"]') }] as const;
@@ -101,7 +101,7 @@ Deno.test("below the feature level a transaction sees only the mark, as in old l
   assertEquals(taken.previous.record.value, MARK);
 });
 
-Deno.test("a document that exceeds the value or the answer limit stays a mark", () => {
+Deno.test("a collection whose JSON exceeds the value or response limit is returned as a marker", () => {
   const driver = new Driver(Level.LongDocuments);
   run(driver, [create("a", ["x".repeat(1000)])]);
   const get = { kind: "get", key: "a" } as const;
@@ -115,7 +115,7 @@ Deno.test("a document that exceeds the value or the answer limit stays a mark", 
   assertEquals(marks({ ...txnLimits(), answerSizeBytesMax: 2500 }), [false, true]);
 });
 
-Deno.test("a sorted set whose items outweigh its document is shown while the document fits", () => {
+Deno.test("a sorted set whose items are larger than its JSON is rendered if the JSON fits", () => {
   const driver = new Driver(Level.LongDocuments);
   const members = Array.from({ length: 2000 }, (_, i) => [String(1000 + i), 1]);
   run(driver, [create("z", members, zset)]);
@@ -125,7 +125,7 @@ Deno.test("a sorted set whose items outweigh its document is shown while the doc
   assertEquals(driver.store.read("z")!.value, MARK);
 });
 
-Deno.test("each watch event has the document that its change left, if that fits", () => {
+Deno.test("each watch event carries the collection's JSON as of its change, if that fits", () => {
   const random = generator(testSeed());
   const driver = new Driver(Level.LongValues);
   const sizeBytesMax = driver.store.documentSizeBytesMax = 30_000;
@@ -196,7 +196,7 @@ Deno.test("past versions of a sorted set survive insertions by key and removals"
   ]);
 });
 
-Deno.test("a long series of edits of one value keeps every version", () => {
+Deno.test("every version stays available over a series of edits that spans several checkpoints", () => {
   const driver = new Driver(Level.LongValues);
   run(driver, [create("a", ["0"])]);
   const count = 2 * PAST_VERSIONS_PER_RUN_MAX + 10;
@@ -204,7 +204,7 @@ Deno.test("a long series of edits of one value keeps every version", () => {
   assertEquals(watched(driver, "all"), Array.from({ length: count }, (_, i) => `["${i}"]`));
 });
 
-Deno.test("a poll and a replica that loaded a snapshot show only a key's latest document", () => {
+Deno.test("a poll, and a replica that loaded a snapshot, render only a key's latest version", () => {
   const driver = new Driver(Level.LongValues);
   run(driver, [create("a", ["x"])]);
   run(driver, [splice(driver, "a", 0, 0, "y"), splice(driver, "a", 0, 0, "z")]);
@@ -215,7 +215,7 @@ Deno.test("a poll and a replica that loaded a snapshot show only a key's latest 
   assertEquals(watched(driver, "all"), [MARK, MARK, '["z","y","x"]']);
 });
 
-Deno.test("past versions are bounded, and go with the history", () => {
+Deno.test("past versions are bounded in memory, and are freed when the history is trimmed", () => {
   const driver = new Driver(Level.LongValues);
   const items = ["x".repeat(900_000)];
   run(driver, Array.from({ length: 8 }, (_, i) => create(`k${i}`, items)));

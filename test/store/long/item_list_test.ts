@@ -23,7 +23,7 @@ function text(item: Uint8Array): string {
 
 const LENGTHS: Record<string, (random: Random) => number> = {
   "short": (random) => random(20),
-  "of many lengths": (random) => random(9) === 0 ? random(1500) : random(50),
+  "variable-length": (random) => random(9) === 0 ? random(1500) : random(50),
   "long": (random) => random(9) === 0 ? 60_000 + random(20_000) : random(30),
 };
 const PLACES: Record<string, (random: Random, size: number) => number> = {
@@ -34,7 +34,7 @@ const PLACES: Record<string, (random: Random, size: number) => number> = {
 
 for (const [lengths, lengthOf] of Object.entries(LENGTHS)) {
   for (const [places, placeOf] of Object.entries(PLACES)) {
-    Deno.test(`ItemList is an array of ${lengths} items that come ${places}`, () => {
+    Deno.test(`ItemList behaves like an array with ${lengths} items inserted ${places}`, () => {
       const random = generator(testSeed());
       let list = new ItemList();
       const model: string[] = [];
@@ -93,14 +93,13 @@ for (const [lengths, lengthOf] of Object.entries(LENGTHS)) {
 }
 
 const KEYS: Record<string, (random: Random) => string> = {
-  "of few bytes": (random) =>
-    Array.from({ length: random(9) }, () => "\0a\xff"[random(3)]).join(""),
+  "short": (random) => Array.from({ length: random(9) }, () => "\0a\xff"[random(3)]).join(""),
   "numbered": (random) => `a name that all share ${String(random(9000)).padStart(9, "0")}`,
   "long": (random) => "family".repeat(random(200)) + random(90),
 };
 
 for (const [name, keyFrom] of Object.entries(KEYS)) {
-  Deno.test(`ItemList finds keys ${name} while they come and go`, () => {
+  Deno.test(`ItemList finds ${name} keys during random inserts and removals`, () => {
     const random = generator(testSeed());
     const list = new ItemList();
     const known = new Map<string, string>();
@@ -138,7 +137,7 @@ for (const [name, keyFrom] of Object.entries(KEYS)) {
   });
 }
 
-Deno.test("ItemList counts its memory, and tells what only copies have", () => {
+Deno.test("ItemList accounts for its memory, and reports pages that only copies retain", () => {
   const empty = new ItemList().sizeBytes;
   let outlivedBytes = 0;
   const first = new ItemList();

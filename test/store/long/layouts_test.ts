@@ -133,7 +133,7 @@ class Held {
 }
 
 for (const [kind, make] of Object.entries(MADE)) {
-  Deno.test(`a long ${kind} has the document of a short one, and pages that make it anew`, () => {
+  Deno.test(`a large ${kind} has the same JSON as an inline one, and can be rebuilt from its pages`, () => {
     const name = kind as Kind;
     const contentType = CONTENT_TYPES[name];
     for (const count of [1, 40, 700]) {
@@ -154,7 +154,7 @@ for (const [kind, make] of Object.entries(MADE)) {
   });
 }
 
-Deno.test("a document of another form adds nothing, and one with doubles what it means", () => {
+Deno.test("malformed JSON yields no edits, and duplicate members are merged", () => {
   const wrong = ["", "{", "[]", '{"a":[]}', '{"entries":[["0-0",0,"v"]],"fields":[[]]}'];
   for (const document of wrong) {
     assertEquals(editsOfDocument(CONTENT_TYPES.stream, document, true), undefined, document);
@@ -170,7 +170,7 @@ Deno.test("a document of another form adds nothing, and one with doubles what it
   assertEquals(set.document, '["7","a","b"]');
 });
 
-Deno.test("what is longer than a value may be is shown by its mark", () => {
+Deno.test("a collection whose JSON exceeds the maximum value size is read as a marker", () => {
   const held = new Held(CONTENT_TYPES.list);
   held.add(JSON.stringify(Array.from({ length: 100 }, () => "12345678")));
   const { store } = held.driver;
@@ -182,7 +182,7 @@ Deno.test("what is longer than a value may be is shown by its mark", () => {
   assertEquals(store.page({ ...query, want: "records" }).records[0].value, { long: "" });
 });
 
-Deno.test("an item has room for whatever is written to it", () => {
+Deno.test("NewItem grows its buffer for every kind of field", () => {
   const long = "x".repeat(2000);
   for (const padding of [1010, 1016, 1018, 1020]) {
     const item = new NewItem().begin(0).text("p".repeat(padding)).u32(7).u64(8n).score(1)

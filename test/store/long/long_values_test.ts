@@ -64,7 +64,7 @@ function splice(
   return { kind: "edit", key, contentType, isNew: lists === undefined, edits: draft.take() };
 }
 
-Deno.test("long values are arrays, whatever is done to their keys, and each replica has the same", () => {
+Deno.test("large collections match an array model under random operations, on every replica", () => {
   const random = generator(testSeed());
   const driver = new Driver(Level.LongValues);
   const model = new Map<string, string[] | "plain">();
@@ -151,7 +151,7 @@ Deno.test("long values are arrays, whatever is done to their keys, and each repl
   }
 });
 
-Deno.test("a long value ends with its record, however that goes", () => {
+Deno.test("a collection's items are freed however its record is removed or replaced", () => {
   const ends: Record<string, (driver: Driver) => void> = {
     "put": (driver) => driver.put("k"),
     "delete": (driver) => driver.apply({ kind: "delete", key: "k" }),
@@ -161,7 +161,7 @@ Deno.test("a long value ends with its record, however that goes", () => {
       driver.apply({ kind: "touch", key: "k", ttlMs: 10 });
       driver.apply({ kind: "expire", limit: 10 }, driver.timeMs + 10);
     },
-    "a write after its time": (driver) => {
+    "a put after expiry": (driver) => {
       driver.apply({ kind: "touch", key: "k", ttlMs: 10 });
       driver.put("k", "new", {}, driver.timeMs + 10);
     },
@@ -199,7 +199,7 @@ Deno.test("a long value ends with its record, however that goes", () => {
   }
 });
 
-Deno.test("edits that don't fit what is there fail, and leave everything as it is", () => {
+Deno.test("edits that do not fit the existing items fail and change nothing", () => {
   const driver = new Driver(Level.LongValues);
   driver.apply(txnOn(driver.store, splice(undefined, "k", 0, 0, "one")));
   const before = driver.hash();
@@ -230,7 +230,7 @@ Deno.test("edits that don't fit what is there fail, and leave everything as it i
   assertEquals(driver.hash(), before);
 });
 
-Deno.test("items that name no place go where their keys belong, or to the end, and only new ones", () => {
+Deno.test("edits without an index insert by key or append, and reject existing or unsorted keys", () => {
   const driver = new Driver(Level.LongValues);
   const add = (isNew: boolean, ...keys: string[]) => {
     const items = keys.map((key) => [key.length + 2, key.length, ...plain(key), 33]);
@@ -246,7 +246,7 @@ Deno.test("items that name no place go where their keys belong, or to the end, a
   assertEquals(driver.store.lists("k")?.[1]?.size, 5);
 });
 
-Deno.test("an edit is not encoded without a comparison of its key's revision", () => {
+Deno.test("encoding rejects an edit without a comparison of its key's revision", () => {
   const edit = splice(undefined, "k", 0, 0, "one");
   const command: TxnCommand = { kind: "txn", compares: [], then: [edit], else: [] };
   const { compares } = txnOn(new Store(), edit);
@@ -261,7 +261,7 @@ Deno.test("an edit is not encoded without a comparison of its key's revision", (
   );
 });
 
-Deno.test("while memory is full, edits that only remove are let through", () => {
+Deno.test("mayGrow() is false for moves and for edits that only remove items", () => {
   const driver = new Driver(Level.LongValues);
   const first = splice(undefined, "k", 0, 0, "one");
   assertEquals(mayGrow(txnOn(driver.store, first)), true);
@@ -270,7 +270,7 @@ Deno.test("while memory is full, edits that only remove are let through", () => 
   assertEquals(mayGrow(txnOn(driver.store, { kind: "move", key: "a", from: "k" })), false);
 });
 
-Deno.test("bytes of a long value are not computed with or compared", () => {
+Deno.test("computing with a large collection, or comparing it, fails with long-value", () => {
   const driver = new Driver(Level.LongValues);
   driver.apply(txnOn(driver.store, splice(undefined, "k", 0, 0, "one")));
   const operations: TxnOperation[] = [
@@ -296,7 +296,7 @@ Deno.test("bytes of a long value are not computed with or compared", () => {
   );
 });
 
-Deno.test("scores stand in the order of their numbers, 0 and -0 at one place", () => {
+Deno.test("encoded scores sort in numeric order, and 0 equals -0", () => {
   const bytesOf = (score: number) => {
     const item = new NewItem().begin(8).score(score);
     return latin1FromRange(item.bytes, item.keyAt, item.end);

@@ -6,7 +6,7 @@
 
 import { BytesWriter } from "../base/codec.ts";
 import { piecesOf } from "../store/long/edits.ts";
-import type { StoreState } from "../store/store.ts";
+import type { StoreState } from "../store/state.ts";
 import { stateHashSteps } from "../store/state_hash.ts";
 import type { RecordView } from "../store/types.ts";
 import { isLong, plainLength } from "../store/value.ts";

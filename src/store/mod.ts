@@ -80,6 +80,7 @@ export {
   SHARED_CHANGES_MAX,
   SHARED_SIZE_BYTES_MAX,
 } from "./entries/shared_entry.ts";
-export { Store, type StoreState } from "./store.ts";
+export type { StoreState } from "./state.ts";
+export { Store } from "./store.ts";
 export { StoreMachine } from "./store_machine.ts";
 export { compareKeys } from "./tree.ts";

@@ -6,7 +6,7 @@
 
 import { crc32 } from "node:zlib";
 import { imageChunks } from "./image.ts";
-import type { StoreState } from "./store.ts";
+import type { StoreState } from "./state.ts";
 
 /**
  * Returns 16 hex digits that cover all replicated state. Equal states have equal hashes, and

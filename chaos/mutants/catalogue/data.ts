@@ -46,18 +46,18 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     breaks: "an expired key never reappears",
     seenIn: "etcd before lease checkpoints: a new leader extends leases",
     theme: "short-lives",
-    file: "src/store/store.ts",
-    target:
-      "return record !== undefined && this.#isLive(record) ? this.#shown(record.view()) : undefined;",
-    replacement:
-      "return record !== undefined && isLiveAt(record, this.#timeMs - 150) ? record.view() : undefined;",
+    file: "src/store/reads.ts",
+    target: `return record !== undefined && isLiveAt(record, state.timeMs)
+    ? withLeaseExpiry(state, record.view())`,
+    replacement: `return record !== undefined && isLiveAt(record, state.timeMs - 150)
+    ? record.view()`,
   },
   {
     name: "partition-time-lost-in-snapshot",
     breaks: "equal state at equal index",
     seenIn: "a replicated clock that is missing from the snapshot",
-    file: "src/store/store.ts",
-    target: "    this.#timeMs = state.timeMs;\n",
+    file: "src/store/state.ts",
+    target: "    this.timeMs = state.timeMs;\n",
     replacement: "",
   },
   {
@@ -115,15 +115,15 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     name: "txn-applied-in-part",
     breaks: "transactions are serializable",
     seenIn: "a transaction that stops at its first failing operation without rolling back",
-    file: "src/store/store.ts",
+    file: "src/store/legacy_txn.ts",
     target:
-      "    const results = operations.map((operation) => this.#operate(operation, renderer));",
-    replacement: `    const results: TxnOperationResult[] = [];
-    for (const operation of operations) {
-      const one = this.#operate(operation, renderer);
-      results.push(one);
-      if (one.kind === "delete" && !one.deleted) break;
-    }`,
+      "  const results = operations.map((operation) => applyOperation(state, operation, renderer));",
+    replacement: `  const results: TxnOperationResult[] = [];
+  for (const operation of operations) {
+    const one = applyOperation(state, operation, renderer);
+    results.push(one);
+    if (one.kind === "delete" && !one.deleted) break;
+  }`,
   },
   {
     name: "condition-against-stale-replica",

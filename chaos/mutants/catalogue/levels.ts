@@ -32,10 +32,10 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     name: "apply-by-who-waits",
     breaks: "equal state at equal index",
     seenIn: "skipping work when no client is waiting for the result",
-    file: "src/store/store.ts",
-    target: "        const applied = this.#applyOne(index, decodeEnvelope(change.envelope));",
-    replacement: `        if (!wanted && change.envelope[2] !== 0) change.envelope[2] = 0;
-        const applied = this.#applyOne(index, decodeEnvelope(change.envelope));`,
+    file: "src/store/apply.ts",
+    target: "      const applied = applyOne(state, index, decodeEnvelope(change.envelope));",
+    replacement: `      if (!wanted && change.envelope[2] !== 0) change.envelope[2] = 0;
+      const applied = applyOne(state, index, decodeEnvelope(change.envelope));`,
   },
   {
     name: "key-twice-in-an-entry",

@@ -47,8 +47,9 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     breaks: "EXEC does nothing if a watched key has changed",
     seenIn: "compare-and-swap on a value that changed and changed back (ABA)",
     recipe: "deno test -A test/redis/watch_test.ts",
-    file: "src/store/store.ts",
-    target: "      return this.get(key) === undefined && !this.#history.mayHavePut(key, revision);",
-    replacement: "      return this.get(key) === undefined && revision >= 0;",
+    file: "src/store/reads.ts",
+    target:
+      "    return getRecord(state, key) === undefined && !state.history.mayHavePut(key, revision);",
+    replacement: "    return getRecord(state, key) === undefined && revision >= 0;",
   },
 ];

@@ -35,8 +35,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "non-deterministic-apply",
     breaks: "equal state at equal index",
     seenIn: "Schneider, Implementing Fault-Tolerant Services, 1990, §2",
-    file: "src/store/store.ts",
-    target: "    this.#subIndex = 0;\n",
+    file: "src/store/apply.ts",
+    target: "  state.subIndex = 0;\n",
     replacement: "",
   },
   {

@@ -44,17 +44,17 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     name: "dedupe-table-missing-from-snapshot",
     breaks: "a snapshot equals the replay of the log",
     seenIn: "Raft dissertation §6.3",
-    file: "src/store/store.ts",
-    target: "      dedupe: this.#dedupe.clone(),",
+    file: "src/store/state.ts",
+    target: "      dedupe: this.dedupe.clone(),",
     replacement: "      dedupe: new Dedupe(),",
   },
   {
     name: "dedupe-table-lost-in-load",
     breaks: "a snapshot equals the replay of the log",
     seenIn: "Raft dissertation §6.3",
-    file: "src/store/store.ts",
-    target: "    this.#dedupe = state.dedupe;\n    this.#history = state.history;\n",
-    replacement: "    this.#dedupe = new Dedupe();\n    this.#history = state.history;\n",
+    file: "src/store/state.ts",
+    target: "    this.dedupe = state.dedupe;\n    this.history = state.history;\n",
+    replacement: "    this.dedupe = new Dedupe();\n    this.history = state.history;\n",
   },
   {
     name: "snapshot-installed-over-newer-state",
@@ -70,10 +70,10 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     breaks: "a snapshot equals the replay of the log",
     seenIn: "etcd issue 13766: the state and its applied index were not written atomically",
     theme: "late-snapshots",
-    file: "src/store/store.ts",
-    target: "    this.#records = state.records;\n",
+    file: "src/store/state.ts",
+    target: "    this.records = state.records;\n",
     replacement: `    for (const record of state.records.range("", undefined)) {
-      this.#records.set(record);
+      this.records.set(record);
     }
 `,
   },

@@ -1,0 +1,62 @@
+// Applies extended transactions in two steps: it evaluates them on an overlay
+// (`commands/run_txn.ts`), and then applies the buffered changes. A `prepare` uses only the first.
+
+import { Level } from "../base/levels.ts";
+import { TXN_DOCUMENTS_WORK_BYTES_MAX } from "../base/limits.ts";
+import { Overlay } from "./commands/overlay.ts";
+import { runExtendedTxn, type TxnOutcome } from "./commands/run_txn.ts";
+import { DocumentRenderer } from "./long/documents.ts";
+import { emitChange, removeKey } from "./mutations.ts";
+import { evaluateCompare } from "./reads.ts";
+import type { PartitionState } from "./state.ts";
+import type { CommandResult, TxnCommand, TxnCompare, TxnLimits } from "./types.ts";
+
+/** Evaluates an extended transaction and applies its changes, if there are any. */
+export function applyExtendedTxn(
+  state: PartitionState,
+  command: TxnCommand,
+  limits: TxnLimits,
+): CommandResult {
+  const { result, changes, leases = state.leases } = evaluateTxn(state, command, limits);
+  for (const change of changes) {
+    if ("removed" in change) removeKey(state, change, change.removed);
+    else if (change.lists) emitChange(state, state.records.setLists(change, change.lists));
+    else emitChange(state, state.records.set(change));
+  }
+  state.leases = leases;
+  return result;
+}
+
+/** Evaluates an extended transaction on the current state, without changing the state. */
+export function evaluateTxn(
+  state: PartitionState,
+  command: TxnCommand,
+  limits: TxnLimits,
+): TxnOutcome {
+  const holds = (compare: TxnCompare) => evaluateCompare(state, compare);
+  return runExtendedTxn(
+    { ...command, limits },
+    newOverlay(state, command),
+    holds,
+    newRenderer(state),
+  );
+}
+
+/** Creates an empty write buffer over the current state. */
+export function newOverlay(state: PartitionState, command: TxnCommand): Overlay {
+  const caller = state.level >= Level.Owners ? command.caller : undefined;
+  return new Overlay(
+    state.records,
+    state.timeMs,
+    state.index,
+    state.leases,
+    state.stepsMs,
+    caller,
+  );
+}
+
+/** Returns a renderer, or undefined below the level at which transactions render collections. */
+export function newRenderer(state: PartitionState): DocumentRenderer | undefined {
+  if (state.level < Level.LongDocuments) return undefined;
+  return new DocumentRenderer(TXN_DOCUMENTS_WORK_BYTES_MAX);
+}

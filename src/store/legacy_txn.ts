@@ -1,0 +1,95 @@
+// Applies format-1 transactions, the first release's format with get, put, delete and range delete.
+//
+// These operations cannot fail once the range limit has been checked, so they change the state
+// directly, without an overlay. Nodes still write this format for transactions that fit it, and old
+// logs contain it, so its behaviour must not change.
+
+import { TXN_RANGE_KEYS_MAX, VALUE_SIZE_BYTES_MAX_DEFAULT } from "../base/limits.ts";
+import { holdsForLong } from "./commands/run_txn.ts";
+import { newOverlay, newRenderer } from "./extended_txn.ts";
+import type { DocumentRenderer } from "./long/documents.ts";
+import { getLiveOrReap, putKey, removeKey } from "./mutations.ts";
+import { evaluateCompare, getRecord, liveInRange } from "./reads.ts";
+import type { PartitionState } from "./state.ts";
+import type {
+  CommandResult,
+  TxnCommand,
+  TxnCompare,
+  TxnOperation,
+  TxnOperationResult,
+} from "./types.ts";
+import { isLong } from "./value.ts";
+
+/** Evaluates the comparisons, and applies one branch directly to the state. */
+export function applyLegacyTxn(state: PartitionState, command: TxnCommand): CommandResult {
+  const renderer = newRenderer(state);
+  let succeeded = true;
+  for (const compare of command.compares) {
+    if (state.records.longCount > 0 && comparesCollection(state, compare)) {
+      // The entry carries no limits, and a node's settings must not affect a comparison.
+      const limit = VALUE_SIZE_BYTES_MAX_DEFAULT;
+      const verdict = holdsForLong(compare, newOverlay(state, command), renderer, limit);
+      if (verdict === undefined) return { kind: "long-value" };
+      succeeded &&= verdict;
+    } else succeeded &&= evaluateCompare(state, compare);
+  }
+  const operations = succeeded ? command.then : command.else;
+  if (countRangeKeys(state, operations) > TXN_RANGE_KEYS_MAX) return { kind: "range-too-large" };
+  const results = operations.map((operation) => applyOperation(state, operation, renderer));
+  return { kind: "txn", succeeded, revision: state.index, results };
+}
+
+function comparesCollection(state: PartitionState, { target, key }: TxnCompare): boolean {
+  return target === "value" && isLong(getRecord(state, key)?.value);
+}
+
+/**
+ * Counts the live keys in the ranges of `operations`, and stops once the limit is exceeded. The
+ * count must be known before anything changes, so it uses the state before the transaction, and a
+ * key in two ranges counts twice.
+ */
+function countRangeKeys(state: PartitionState, operations: readonly TxnOperation[]): number {
+  let count = 0;
+  for (const operation of operations) {
+    if (operation.kind !== "deleteRange") continue;
+    for (const _ of liveInRange(state, operation.start, operation.end)) {
+      if (++count > TXN_RANGE_KEYS_MAX) return count;
+    }
+  }
+  return count;
+}
+
+function applyOperation(
+  state: PartitionState,
+  operation: TxnOperation,
+  renderer: DocumentRenderer | undefined,
+): TxnOperationResult {
+  switch (operation.kind) {
+    case "get": {
+      const record = getRecord(state, operation.key);
+      if (record === undefined) return { kind: "get", revision: 0 };
+      const { key, contentType, revision } = record;
+      if (!isLong(record.value)) return { kind: "get", revision, record };
+      // The node's local limit is safe here, because a format-1 result is cached without its
+      // records.
+      const version = { base: state.records.lists(key)!, edits: [] };
+      const value = renderer?.render(contentType, version, state.documentSizeBytesMax);
+      return { kind: "get", revision, record: { ...record, value: value ?? record.value } };
+    }
+    case "put":
+      return putKey(state, operation, getLiveOrReap(state, operation.key));
+    case "delete": {
+      const live = getLiveOrReap(state, operation.key);
+      if (live !== undefined) removeKey(state, live, "delete");
+      return { kind: "delete", deleted: live !== undefined, revision: state.index };
+    }
+    case "deleteRange": {
+      // Expired keys count as absent. They are left to the reaper, which removes them in batches.
+      const doomed = [...liveInRange(state, operation.start, operation.end)];
+      for (const record of doomed) removeKey(state, record, "delete");
+      return { kind: "deleteRange", deletedCount: doomed.length };
+    }
+    default:
+      throw new Error(`Cannot apply ${operation.kind}: format-1 transactions do not support it`);
+  }
+}

@@ -1,0 +1,109 @@
+// Primitive state changes that all commands share: writing and removing a key, publishing the change
+// to watchers, and advancing partition time. They run only while an entry is being applied.
+
+import type { Revision } from "../base/ids.ts";
+import { Level } from "../base/levels.ts";
+import { isLiveAt } from "./comparisons.ts";
+import type { Place } from "./records/record_heap.ts";
+import type { StoredRecord } from "./records/records.ts";
+import type { PartitionState } from "./state.ts";
+import type { Key, PartitionTimeMs } from "./types.ts";
+import type { CommandValue, StoredValue } from "./value.ts";
+
+/**
+ * Returns a key's live record before a write, and reaps it if it has expired (invariant:
+ * logical-expiry).
+ */
+export function getLiveOrReap(state: PartitionState, key: Key): StoredRecord | undefined {
+  const record = state.records.get(key);
+  if (record === undefined || isLiveAt(record, state.timeMs)) return record;
+  removeKey(state, record, "expire");
+  return undefined;
+}
+
+/** Writes a key whose live record is `live`, and returns the result of the put. */
+export function putKey(state: PartitionState, operation: {
+  readonly key: Key;
+  readonly value: CommandValue;
+  readonly contentType: string;
+  readonly ttlMs?: number;
+}, live: StoredRecord | undefined): { kind: "put"; created: boolean; revision: Revision } {
+  const { key, value, contentType, ttlMs } = operation;
+  writeRecord(state, key, value, contentType, ttlMs, live);
+  return { kind: "put", created: live === undefined, revision: state.index };
+}
+
+/** Writes a record at the current revision. An existing key keeps its create revision. */
+export function writeRecord(
+  state: PartitionState,
+  key: Key,
+  value: CommandValue | StoredValue,
+  contentType: string,
+  ttlMs: number | undefined,
+  live: StoredRecord | undefined,
+): void {
+  const revision = state.index;
+  const createRevision = live?.createRevision ?? revision;
+  const expiresAtMs = computeExpiry(state, ttlMs);
+  emitChange(
+    state,
+    state.records.set({ key, value, contentType, revision, createRevision, expiresAtMs }),
+  );
+}
+
+/** Returns the expiry for a TTL, clamped to a safe integer so that snapshots can encode it. */
+export function computeExpiry(
+  state: PartitionState,
+  ttlMs: number | undefined,
+): PartitionTimeMs | undefined {
+  if (ttlMs === undefined) return undefined;
+  return Math.min(state.timeMs + ttlMs, Number.MAX_SAFE_INTEGER);
+}
+
+/** Removes an existing key and publishes the event. */
+export function removeKey(
+  state: PartitionState,
+  { key }: { readonly key: Key },
+  kind: "delete" | "expire",
+): void {
+  emitChange(state, state.records.remove(key, kind, state.index));
+}
+
+/**
+ * Publishes the change at the address `place` to the history and the listener, and detaches its
+ * key from any lease.
+ */
+export function emitChange(state: PartitionState, place: Place): void {
+  if (state.leases.keyCount > 0) {
+    const { heap } = state.records;
+    state.leases.detach(heap.pageOf(place).key(heap.offsetOf(place)));
+  }
+  const subIndex = state.subIndex++;
+  state.history.append(place, subIndex);
+  state.pastVersions.record(place, subIndex, state.documentSizeBytesMax);
+  state.pastVersions.evictBefore(state.history.floorRevision);
+  state.onEvent?.(state.history.eventAt(place, subIndex));
+}
+
+/** Advances to the partition time of a command, and purges state whose retention has expired. */
+export function advanceTo(state: PartitionState, timeMs: PartitionTimeMs): void {
+  advanceClock(state, timeMs);
+  const steadyMs = state.steadyMs;
+  state.dedupe.purge(steadyMs);
+  state.clearings.purge(steadyMs);
+}
+
+/** Advances partition time, and revokes the leases that have expired. */
+function advanceClock(state: PartitionState, timeMs: PartitionTimeMs): void {
+  if (timeMs <= state.timeMs) return;
+  // All time that a leader's first entry adds counts as a step, so a lease never expires early.
+  if (state.isFirstOfTerm && state.level >= Level.Leases) {
+    state.stepsMs += timeMs - state.timeMs;
+  }
+  state.timeMs = timeMs;
+  for (;;) {
+    const lease = state.leases.ended(state.steadyMs);
+    if (lease === undefined) return;
+    for (const key of state.leases.end(lease)) removeKey(state, { key }, "expire");
+  }
+}

@@ -1,0 +1,241 @@
+// Reads of a partition's applied state: single keys, scan pages, multi-gets, comparisons and the
+// watch history. No function here changes the state.
+//
+// Reads hide expired records, give leased keys the expiry of their lease, and render large
+// collections as JSON. The caller is responsible for linearizability, usually through ReadIndex.
+
+import { prefixEnd } from "../base/bytes.ts";
+import { ITEMS_PAGE_SIZE_BYTES_MAX, READ_DOCUMENTS_WORK_BYTES_MAX } from "../base/limits.ts";
+import { holds, isLiveAt, liveIn } from "./comparisons.ts";
+import type { HistoryBounds, HistoryPiece, WatchPosition } from "./history.ts";
+import type { LongVersion } from "./long/documents.ts";
+import { documentOf, itemsAfter, mayFitDocument, measureDocumentWork } from "./long/layouts.ts";
+import { type Page, type PageQuery, readPage } from "./page.ts";
+import { type ManyRead, readMany } from "./read_many.ts";
+import { plainRecord } from "./records/record_page.ts";
+import type { StoredRecord } from "./records/records.ts";
+import { findFirstLocked, isLockedForReading } from "./spread/conflicts.ts";
+import type { PartitionState } from "./state.ts";
+import type {
+  ItemsPosition,
+  ItemsQuery,
+  Key,
+  ManyReadQuery,
+  RecordView,
+  SeenKeys,
+  TxnCompare,
+  WatchEvent,
+  WatchFilter,
+} from "./types.ts";
+import { isLong } from "./value.ts";
+
+/** Record of a key, with one page of its items if it is a large collection. */
+export interface ItemsRead {
+  readonly record: RecordView | undefined;
+  /** Position at which the next page starts, or undefined after the last page. */
+  readonly next?: ItemsPosition;
+}
+
+/** Returns the live record of `key`. The value of a large collection is its marker. */
+export function getRecord(state: PartitionState, key: Key): RecordView | undefined {
+  const record = state.records.get(key);
+  return record !== undefined && isLiveAt(record, state.timeMs)
+    ? withLeaseExpiry(state, record.view())
+    : undefined;
+}
+
+/** Returns the live record of `key` for clients, with a large collection rendered if it fits. */
+export function readRecord(state: PartitionState, key: Key): RecordView | undefined {
+  const record = getRecord(state, key);
+  return record && renderCollection(state, record);
+}
+
+/**
+ * Returns the record with one page of its items as JSON, or all of it if it is an inline value.
+ */
+export function readItems(state: PartitionState, { key, after, itemsMax }: ItemsQuery): ItemsRead {
+  const record = getRecord(state, key);
+  if (record === undefined || !isLong(record.value)) return { record };
+  const bounds = { itemsMax, sizeBytesMax: ITEMS_PAGE_SIZE_BYTES_MAX };
+  const page = itemsAfter(record.contentType, state.records.lists(key)!, after, bounds);
+  return page === undefined
+    ? { record }
+    : { record: { ...record, value: page.document }, next: page.next };
+}
+
+/**
+ * Returns the live records of [start, end) in either order. An undefined `end` means no bound.
+ * The call clones the state, so the iteration does not see later entries.
+ */
+export function scanRange(
+  state: PartitionState,
+  start: Key,
+  end: Key | undefined,
+  reverse = false,
+): Iterable<RecordView> {
+  const leases = state.leases.clone();
+  const stepsMs = state.stepsMs;
+  return liveIn(state.records.clone().range(start, end, reverse), state.timeMs)
+    .map((record) => leases.shown(record.view(), stepsMs));
+}
+
+/**
+ * Reads one bounded page of live records. With "stop", the page ends before a key that is locked
+ * for reading.
+ */
+export function readScanPage(
+  state: PartitionState,
+  query: PageQuery,
+  atLocks: "stop" | "pass",
+): Page {
+  const locked = atLocks === "stop" ? findFirstLocked(state, query) : undefined;
+  const page = readPage(state.records, state.timeMs, query, locked);
+  if (state.leases.keyCount === 0 && state.records.longCount === 0) return page;
+  const records: RecordView[] = [];
+  let workBytes = 0;
+  for (const record of page.records) {
+    if (query.want === "records") workBytes += measureRenderWork(state, record);
+    if (records.length > 0 && workBytes > READ_DOCUMENTS_WORK_BYTES_MAX) {
+      return { records, count: records.length, resume: records.at(-1)!.key };
+    }
+    records.push(prepareForClient(state, record));
+  }
+  return { ...page, records };
+}
+
+/** Copies a record from `recordsIn` for a page. Returns undefined if it has expired. */
+export function copyForPage(
+  state: PartitionState,
+  record: StoredRecord,
+  keyOnly: boolean,
+): RecordView | undefined {
+  if (!isLiveAt(record, state.timeMs)) return undefined;
+  const kept = keyOnly ? record.view("") : record.copy();
+  return state.leases.keyCount + state.records.longCount === 0
+    ? kept
+    : prepareForClient(state, kept);
+}
+
+/**
+ * Reads keys and ranges atomically. Returns undefined if they exceed the size or rendering limit.
+ */
+export function readKeysAndRanges(
+  state: PartitionState,
+  query: ManyReadQuery,
+): ManyRead | undefined {
+  const found = readMany(state.records, state.timeMs, query);
+  if (found === undefined || state.leases.keyCount + state.records.longCount === 0) return found;
+  const works = [...found.records, ...found.ranges.flat()]
+    .map((record) => record ? measureRenderWork(state, record) : 0).filter((work) => work > 0);
+  if (works.length > 1 && works.reduce((a, b) => a + b) > READ_DOCUMENTS_WORK_BYTES_MAX) {
+    found.release?.();
+    return undefined;
+  }
+  const seen = (record: RecordView) => prepareForClient(state, record);
+  return {
+    ...found,
+    records: found.records.map((record) => record && seen(record)),
+    ranges: found.ranges.map((range) => range.map(seen)),
+  };
+}
+
+/** Returns the work of rendering a record's large collection, or 0 if it will not be rendered. */
+export function measureRenderWork(state: PartitionState, record: RecordView): number {
+  const lists = state.records.longCount === 0 ? undefined : state.records.lists(record.key);
+  const isBuilt = lists !== undefined &&
+    mayFitDocument(record.contentType, lists, state.documentSizeBytesMax);
+  return isBuilt ? measureDocumentWork(lists) : 0;
+}
+
+/**
+ * Validates a read set: returns true only if no key has changed since it was read. An equal
+ * revision proves this for an existing key. An absent key may have been created and deleted, so
+ * it is checked against the watch history (invariant: validated-multi-partition-read).
+ */
+export function validateReadSet(state: PartitionState, { appliedIndex, keys }: SeenKeys): boolean {
+  const missing = new Set<Key>();
+  for (const { key, revision } of keys) {
+    if (isLockedForReading(state, key)) return false;
+    if ((getRecord(state, key)?.revision ?? 0) !== revision) return false;
+    if (revision === 0) missing.add(key);
+  }
+  const seenAt: number = appliedIndex; // A revision is the log index of the change.
+  return missing.size === 0 || !state.history.mayHaveChanged(missing, seenAt);
+}
+
+/** Evaluates a comparison against the current state. */
+export function evaluateCompare(state: PartitionState, compare: TxnCompare): boolean {
+  if (compare.target === "absentSince") {
+    const { key, revision } = compare;
+    return getRecord(state, key) === undefined && !state.history.mayHavePut(key, revision);
+  }
+  if (compare.target !== "prefix") return holds(compare, getRecord(state, compare.key));
+  const live = liveInRange(state, compare.key, prefixEnd(compare.key));
+  return !live.next().done === compare.exists;
+}
+
+/** Returns the live records of a range. The records must not change during the iteration. */
+export function liveInRange(
+  state: PartitionState,
+  start: Key,
+  end: Key | undefined,
+): IteratorObject<StoredRecord> {
+  return liveIn(state.records.range(start, end), state.timeMs);
+}
+
+/**
+ * Reads a bounded batch of events after `position`, or returns undefined if some were dropped.
+ */
+export function readHistory(
+  state: PartitionState,
+  position: WatchPosition,
+  filter: WatchFilter,
+  bounds: HistoryBounds,
+): HistoryPiece | undefined {
+  const piece = state.history.read(position, filter, bounds);
+  if (piece === undefined || state.leases.keyCount === 0) return piece;
+  return { ...piece, events: piece.events.map((event) => prepareEvent(state, event)) };
+}
+
+/** Returns the version of a large collection after `event`, if it is available and `wanted`. */
+export function findVersionAfter(
+  state: PartitionState,
+  event: WatchEvent,
+  wanted: "all" | "latest",
+): LongVersion | undefined {
+  const { key, revision } = event;
+  const isLatest = state.records.get(key)?.revision === revision &&
+    !state.history.changesAgain(key, event);
+  if (isLatest) return { base: state.records.lists(key) ?? [], edits: [] };
+  return wanted === "all" ? state.pastVersions.find(key, event) : undefined;
+}
+
+function prepareEvent(state: PartitionState, event: WatchEvent): WatchEvent {
+  return event.kind === "put" ? withLeaseExpiry(state, event as WatchEvent & RecordView) : event;
+}
+
+/** Prepares a stored record for clients. An ordinary record is returned as is, without a copy. */
+function prepareForClient(state: PartitionState, record: RecordView): RecordView {
+  const isPlain = state.leases.of(record.key) === undefined &&
+    state.records.lists(record.key) === undefined;
+  return isPlain ? record : renderCollection(state, withLeaseExpiry(state, plainRecord(record)));
+}
+
+/**
+ * Replaces a collection marker with the collection's JSON, unless the JSON would exceed the
+ * maximum value size.
+ */
+function renderCollection(state: PartitionState, record: RecordView): RecordView {
+  if (!isLong(record.value)) return record;
+  const lists = state.records.lists(record.key)!;
+  const value = documentOf(record.contentType, lists, state.documentSizeBytesMax);
+  return value === undefined ? record : { ...record, value };
+}
+
+/** Gives a leased key's record or event the expiry of its lease. */
+function withLeaseExpiry<View extends Pick<RecordView, "key" | "revision" | "expiresAtMs">>(
+  state: PartitionState,
+  view: View,
+): View {
+  return state.leases.keyCount === 0 ? view : state.leases.shown(view, state.stepsMs);
+}

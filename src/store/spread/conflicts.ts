@@ -1,0 +1,79 @@
+// Lock conflict checks: which reads and writes are blocked by prepared cross-partition transactions.
+//
+// A write conflicts with any lock on its key. A read conflicts with an exclusive lock, and with a
+// shared lock on a key that has expired.
+
+import type { Touched } from "../commands/operation.ts";
+import { touchedBy } from "../commands/operations.ts";
+import { isLiveAt } from "../comparisons.ts";
+import type { ManyRead } from "../read_many.ts";
+import type { PartitionState } from "../state.ts";
+import type { Command, Key, ManyReadQuery, ManyReadRange } from "../types.ts";
+
+/** Returns the keys on which `command` conflicts with a prepared cross-partition transaction. */
+export function findConflicts(state: PartitionState, command: Command): Key[] {
+  const { locks } = state.transactions;
+  if (locks.size === 0) return [];
+  switch (command.kind) {
+    case "put":
+    case "delete":
+    case "touch":
+      return locks.has(command.key) ? [command.key] : [];
+    case "txn":
+      return findLockedKeys(state, touchedBy(command));
+    case "prepare":
+      return findLockedKeys(state, touchedBy(command.txn));
+    default:
+      return [];
+  }
+}
+
+function findLockedKeys(state: PartitionState, touched: Iterable<Touched>): Key[] {
+  const { locks } = state.transactions;
+  const found = new Set<Key>();
+  for (const { start, end, isRange, writes } of touched) {
+    for (const key of isRange ? locks.within(start, end) : [start]) {
+      if (writes ? locks.has(key) : isLockedForReading(state, key)) found.add(key);
+    }
+  }
+  return [...found];
+}
+
+/** Returns whether a prepared transaction blocks reads of the key (invariant: lock-all-keys). */
+export function isLockedForReading(state: PartitionState, key: Key): boolean {
+  const { locks } = state.transactions;
+  if (locks.size === 0 || !locks.has(key)) return false;
+  if (locks.isWriting(key)) return true;
+  // A transaction may still commit based on the expired record, so it must not read as absent
+  // (invariant: locked-keys-do-not-expire).
+  const record = state.records.get(key);
+  return record !== undefined && !isLiveAt(record, state.timeMs);
+}
+
+/** Returns the first key of a range, in scan order, that is locked for reading. */
+export function findFirstLocked(
+  state: PartitionState,
+  { start, end, reverse }: Omit<ManyReadRange, "limit">,
+): Key | undefined {
+  const { locks } = state.transactions;
+  if (locks.size === 0) return undefined;
+  return locks.within(start, end, reverse).find((key) => isLockedForReading(state, key));
+}
+
+/** Returns the keys locked for reading that a multi-get read or found absent. */
+export function findLockedReads(
+  state: PartitionState,
+  { keys, ranges }: ManyReadQuery,
+  found: ManyRead,
+): Key[] {
+  if (state.transactions.locks.size === 0) return [];
+  const locked = keys.filter((key) => isLockedForReading(state, key));
+  for (const [i, range] of ranges.entries()) {
+    const first = findFirstLocked(state, range);
+    const last = found.ranges[i].length === range.limit ? found.ranges[i].at(-1)?.key : undefined;
+    const isBeyond = first !== undefined && last !== undefined &&
+      (range.reverse ? first < last : first > last);
+    if (first !== undefined && !isBeyond) locked.push(first);
+  }
+  return locked;
+}

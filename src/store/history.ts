@@ -192,19 +192,13 @@ export class History {
     };
   }
 
-  /** Returns up to `limit` events after `position`, or undefined if some of them were dropped. */
-  after(position: WatchPosition, limit: number): WatchEvent[] | undefined {
-    const bounds = { eventsMax: limit, examinedMax: Infinity, sizeBytesMax: Infinity };
-    return this.read(position, undefined, bounds)?.events;
-  }
-
   /**
    * Returns the events after `position` that match `filter`, oldest first and within `bounds`.
    * Returns undefined if any event after `position` was dropped, whether or not it matched.
    */
   read(
     position: WatchPosition,
-    filter: WatchFilter | undefined,
+    filter: WatchFilter,
     bounds: HistoryBounds,
   ): HistoryPiece | undefined {
     const { revision, subIndex } = position;
@@ -225,7 +219,7 @@ export class History {
       resume = { revision: this.#revisionOf(i), subIndex: this.#subIndexOf(i) };
       const place = this.#placeOf(i);
       const key = this.#heap.pageOf(place).key(this.#heap.offsetOf(place));
-      if (filter !== undefined && !wants(filter, key)) continue;
+      if (!wants(filter, key)) continue;
       const event = this.eventAt(place, resume.subIndex);
       events.push(event);
       sizeBytes += key.length + storedLength(event.value ?? "");

@@ -74,7 +74,6 @@ export {
   ChangeCursor,
   EntryGatherer,
   envelopesIn,
-  envelopesOf,
   isShared,
   mayShare,
   SHARED_CHANGES_MAX,

@@ -3,7 +3,8 @@
 
 import { assertEquals } from "@std/assert";
 import { type ProposalOutcome, Proposals } from "../../src/replica/proposals.ts";
-import { decodeEnvelope, encodeChanges, encodeEnvelope, envelopesOf } from "../../src/store/mod.ts";
+import { decodeEnvelope, encodeChanges, encodeEnvelope } from "../../src/store/mod.ts";
+import { envelopesOf } from "../store/batched_entry.ts";
 
 const DATA = new Uint8Array(10);
 

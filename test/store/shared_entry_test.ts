@@ -9,13 +9,13 @@ import {
   type Command,
   decodeEnvelope,
   encodeEnvelope,
-  envelopesOf,
   type Idempotency,
   isShared,
   mayShare,
   SHARED_CHANGES_MAX,
   SHARED_SIZE_BYTES_MAX,
 } from "../../src/store/mod.ts";
+import { envelopesOf } from "./batched_entry.ts";
 import {
   anyCommand,
   anyIdempotency,

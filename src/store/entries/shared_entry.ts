@@ -296,11 +296,3 @@ export function* envelopesIn(changes: Uint8Array): Generator<Uint8Array, void> {
   const change = new ChangeCursor(changes);
   while (change.next()) yield change.envelope;
 }
-
-/** Yields a view of each envelope in a batched entry, in order. */
-export function* envelopesOf(entry: Uint8Array): Generator<Uint8Array, void> {
-  const changes = changesOf(entry);
-  let left = countOfShared(entry);
-  for (; changes.next(); left--) yield changes.envelope;
-  assert(left === 0, "a batched entry must contain the declared number of writes");
-}

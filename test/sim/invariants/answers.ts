@@ -3,7 +3,8 @@
 
 import { bytesFromLatin1, latin1FromBytes } from "../../../src/base/bytes.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
-import { ChangeCursor, envelopesOf, isShared } from "../../../src/store/mod.ts";
+import { ChangeCursor, isShared } from "../../../src/store/mod.ts";
+import { envelopesOf } from "../../store/batched_entry.ts";
 import type { Hosted } from "../../../src/node/hosting/group.ts";
 import { placeOf, type Watched } from "./facts.ts";
 import { Violation } from "./violation.ts";

@@ -3,7 +3,8 @@
 
 import { Level, levelOfEntry } from "../../../src/base/levels.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
-import { decodeEnvelope, envelopesOf, isShared, type Store } from "../../../src/store/mod.ts";
+import { decodeEnvelope, isShared, type Store } from "../../../src/store/mod.ts";
+import { envelopesOf } from "../../store/batched_entry.ts";
 import { placeOf, type Watched } from "./facts.ts";
 import { Violation } from "./violation.ts";
 

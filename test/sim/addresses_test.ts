@@ -1,4 +1,4 @@
-// Nodes that come back at other addresses, one by one or all at once.
+// Tests address discovery: nodes restart at new addresses, individually or all together.
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { type IdleCluster, whileOneEnds, withIdleCluster } from "./idle_cluster.ts";
@@ -9,7 +9,7 @@ function at(host: string) {
   return { peer: `${host}:1`, http: `${host}:80` };
 }
 
-/** Waits until every node is ready and knows every other by its address of now. */
+/** Waits until every node is ready and can reach every other node at its current address. */
 async function assertFound(cluster: IdleCluster, what: string): Promise<void> {
   await cluster.until(what, LIMIT_MS, () =>
     cluster.nodes.every((node) => {
@@ -34,7 +34,7 @@ Deno.test("a node that moves and moves back is found, even if its own map never 
     moving.crash();
     moving.reconfigure(at("elsewhere"));
     moving.start();
-    // It goes back as soon as the others know, before its own disk does.
+    // Move the node back once its peers know the new address, before its own disk records it.
     await cluster.until("the others know", LIMIT_MS, () => {
       return cluster.view(asked).members.some(({ peer }) => peer === "elsewhere:1");
     });
@@ -114,7 +114,7 @@ for (const isHome of [false, true]) {
       await cluster.run(2000);
       const copy = cluster.join("copy");
       if (isHome) {
-        // A name that leads to the newer machine now.
+        // The original's host name now resolves to the newer machine.
         cluster.network.forget(original.config.peer);
         copy.reconfigure({ peer: original.config.peer });
       }
@@ -134,7 +134,8 @@ for (const isHome of [false, true]) {
       await cluster.until("the copy is ready", LIMIT_MS, isReady);
       const answer = await cluster.fetch(copy, "/key/a", { method: "PUT", body: "1" });
       assertEquals(answer.ok, true);
-      // Started again, it would be the newer one; but it asks first.
+      // A restart would make the original the newer incarnation, so it probes for a duplicate
+      // first.
       original.reconfigure({ peer: "inside-n2:1", advertisePeer: original.config.peer });
       await whileOneEnds(async () => {
         original.start();

@@ -1,10 +1,10 @@
-// Money that transactions move between accounts of one partition, after a look at all of them. A reader that looks
-// must find the same sum; a transfer goes by the revisions that its teller saw.
+// Jepsen-style bank workload within one partition. Clients read all accounts, then transfer money
+// conditional on the revisions that they read. Every read must see the same total.
 
 import type { TxnInput, TxnOutput } from "../../checker/mod.ts";
 import type { SeededRandom } from "./random.ts";
 
-/** In the partition of the other transactions' keys. */
+/** Account keys. The hash tag puts them in the same partition as the other transaction keys. */
 export const ACCOUNTS: readonly string[] = ["{t}account0", "{t}account1", "{t}account2"];
 const OPENING_BALANCE = 100;
 const SUM = ACCOUNTS.length * OPENING_BALANCE;
@@ -15,7 +15,7 @@ interface Account {
   readonly revision: number;
 }
 
-/** What one client knows of the accounts, and does about them. */
+/** Generates one client's bank transactions from the balances that it last read. */
 export class Teller {
   #known: readonly Account[] | undefined;
 
@@ -40,7 +40,7 @@ export class Teller {
     return { f: "txn", if: [seen(from), seen(to)], then: [put(from, -amount), put(to, amount)] };
   }
 
-  /** Takes note of what a transaction found. */
+  /** Caches the balances returned by a read, and discards them after any other transaction. */
   saw(input: TxnInput, output: TxnOutput): void {
     if (!isLook(input)) this.#known = undefined;
     else if (output.results?.every(({ found }) => found !== undefined)) {
@@ -69,10 +69,10 @@ function isLook({ then = [] }: TxnInput): boolean {
     then.every((step, i) => step.kind === "get" && step.key === ACCOUNTS[i]);
 }
 
-/** In words, what is wrong with the sum that a look at the accounts found; undefined: nothing. */
+/** Describes the violation if a read of all accounts saw a wrong total, or returns undefined. */
 export function findBankFlaw(input: TxnInput, output: TxnOutput): string | undefined {
   const results = output.results ?? [];
-  // A replay tells no values.
+  // A replayed response carries no values.
   if (!isLook(input) || results.some(({ found }) => found === undefined)) return undefined;
   const balances = results.filter(({ found }) => found).map(({ value }) => Number(value));
   if (balances.length === 0) return undefined;

@@ -1,5 +1,5 @@
-// A fixed batch of seeds through the whole simulation, the schedules that have found known bugs, and the proof that a run
-// is a function of its seed.
+// Runs the full simulation on a fixed batch of seeds and on the schedules that killed mutants, and
+// checks that a run is deterministic.
 
 import { assert, assertEquals } from "@std/assert";
 import { readKills } from "../mutants/kills.ts";
@@ -8,10 +8,10 @@ import { runSchedule } from "./run.ts";
 import { drawSchedule, type SimSchedule } from "./schedule.ts";
 
 const FIRST_SEED = 3;
-/** Of the stored kills, those that are over soon: half of all. */
+/** Event limit that selects the shorter stored mutant kills. */
 const KILL_EVENTS_MAX = 2500;
 
-/** Each brings a kind of fault that none before it has; together they have them all. */
+/** Returns schedules that together cover every fault kind. Each adds at least one new kind. */
 function batch(): SimSchedule[] {
   const missing = new Set<string>(FAULT_KINDS);
   const schedules: SimSchedule[] = [];

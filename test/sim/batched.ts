@@ -1,5 +1,6 @@
-// Writes of simulated clients that go as one of several in a POST /batch: the others are of no history. Their keys are
-// few, so that a batch often names one twice and takes several log entries.
+// Wraps a simulated client's write in a `POST /batch` with filler writes that are not recorded in
+// the history. The fillers use few keys, so a batch often repeats a key and needs several log
+// entries.
 
 import type { Attempt, HttpCall } from "./http_client.ts";
 import type { SeededRandom } from "./random.ts";
@@ -15,20 +16,20 @@ interface Result {
   readonly problem?: { readonly revision?: number };
 }
 
-/** A call that stands for another one. */
+/** A batch request that wraps a single call. */
 export interface Batched {
   readonly call: HttpCall;
-  /** What became of the one that it stands for. */
+  /** Extracts the wrapped call's result from the result of the batch. */
   attemptOf(attempt: Attempt): Attempt;
 }
 
-/** Undefined if the call is none that a batch can have. */
+/** Wraps `plan` in a batch, or returns undefined if a batch cannot express the call. */
 export function batched(plan: PlannedCall, random: SeededRandom): Batched | undefined {
   const { input, ttlMs, body } = plan;
   if (plan.history !== "kv" || (input.f !== "put" && input.f !== "cas" && input.f !== "delete")) {
     return undefined;
   }
-  // Of a header it is a revision that no key has; in a batch it asks that there be no key.
+  // Revision 0 never matches in an `If-Match` header, but means "key is absent" in a batch.
   if (input.ifMatch === 0) return undefined;
   const own = {
     op: input.f === "delete" ? "delete" : "put",

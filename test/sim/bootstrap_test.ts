@@ -1,4 +1,4 @@
-// A cluster's first start, cut short at any moment and begun again: it comes to be, whole.
+// Tests that a cluster finishes bootstrapping after a power cut during its first start.
 
 import { assertEquals } from "@std/assert";
 import { withCluster } from "./idle_cluster.ts";

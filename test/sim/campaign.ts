@@ -1,4 +1,5 @@
-// Many seeds: progress, totals, and what is kept so that a campaign can go on later.
+// Runs a resumable campaign over a range of seeds: reports progress, saves totals and shrinks
+// failures.
 
 import { Crew } from "./crew.ts";
 import { runSchedule, type RunSummary } from "./run.ts";
@@ -7,7 +8,7 @@ import { ENDS } from "./run_process.ts";
 import { shrink } from "./shrink.ts";
 import { writeReport } from "./report.ts";
 
-/** Where a campaign stands; DIR/campaign.json. */
+/** Campaign progress, stored in `campaign.json` in the output directory. */
 export interface CampaignState {
   readonly firstSeed: number;
   readonly lastSeed: number;
@@ -25,20 +26,20 @@ export interface CampaignState {
 export type Runner = (schedule: SimSchedule) => Promise<RunSummary>;
 
 export interface CampaignOptions {
-  /** Folder for reports and state; undefined: nothing is written. */
+  /** Directory for reports and state. If undefined, nothing is written. */
   readonly out: string | undefined;
   readonly minutes: number;
-  /** Failing seeds of this part after which it ends. */
+  /** Number of failing seeds after which this invocation stops. */
   readonly failuresMax: number;
   readonly shrink: boolean;
   readonly shrinkMinutes: number;
-  /** True when it shall end after the seeds that run. */
+  /** Returns true if the campaign should stop once the running seeds finish. */
   readonly stopped: () => boolean;
 }
 
 const STATE_FILE = "campaign.json";
 const SAVE_SEEDS = 20;
-/** Seeds that are running or done while an earlier one still runs, for each runner. */
+/** Maximum seeds per runner that may be running or finished while an earlier seed still runs. */
 const AHEAD_MAX = 16;
 const PROGRESS_MS = 5000;
 const SHRINK_RUNS_MAX = 400;
@@ -63,7 +64,7 @@ export function newCampaign(
   };
 }
 
-/** The campaign that was left in `folder`. Throws if there is none, or none that this version can go on with. */
+/** Loads the campaign saved in `folder`. Throws if it is missing or has an incompatible format. */
 export function loadCampaign(folder: string): CampaignState {
   const state: CampaignState = JSON.parse(Deno.readTextFileSync(`${folder}/${STATE_FILE}`));
   const { firstSeed, lastSeed, nextSeed, fixed } = state;
@@ -74,9 +75,11 @@ export function loadCampaign(folder: string): CampaignState {
 }
 
 /**
- * Runs what is left of `state`; true if no seed failed, in this part or an earlier one. Results are taken in the order of
- * the seeds, so that all but the speed is the same for any number of runners. A single one may run schedules in this
- * process.
+ * Runs the remaining seeds of `state`. Returns true if no seed has failed, including in earlier
+ * invocations.
+ *
+ * Results are consumed in seed order, so the number of runners affects only speed. Schedules may
+ * run in this process only if there is a single runner.
  */
 export async function runCampaign(
   state: CampaignState,
@@ -150,13 +153,13 @@ function duration(seconds: number): string {
   return seconds < 90 ? `${Math.ceil(seconds)} s` : `${Math.ceil(seconds / 60)} min`;
 }
 
-/** The command that runs `seed` again. */
+/** Returns the command that replays `seed`. */
 export function replayLine(seed: number, fixed: FixedFlags): string {
   const flags = Object.entries(fixed).map(([name, value]) => ` --${name} ${value}`);
   return `deno task sim --seed ${seed}${flags.join("")}`;
 }
 
-/** Says what failed and how to run it again, and keeps it in a file, made small if that was asked for. */
+/** Prints a failure and its replay command, shrinks it if requested, and writes a report. */
 export async function reportFailure(
   schedule: SimSchedule,
   { failure }: RunSummary,
@@ -167,7 +170,7 @@ export async function reportFailure(
   const { invariant, message } = failure;
   console.log(`seed ${schedule.seed} FAILED (${invariant}): ${message.slice(0, MESSAGE_LENGTH)}`);
   console.log(`  replay: ${replay}`);
-  // Here, too, it would not end, or end this process.
+  // Rerunning a schedule that hung or killed its worker would do the same to this process.
   if (invariant === ENDS) return;
   let smallest = schedule;
   if (options.shrink) {

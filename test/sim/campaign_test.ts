@@ -1,4 +1,4 @@
-// What a campaign says of a failing seed can be typed as it stands.
+// Tests that the replay command printed for a failing seed can be run verbatim.
 
 import { assertEquals } from "@std/assert";
 import { replayLine } from "./campaign.ts";

@@ -1,5 +1,6 @@
-// A replica that lags far, in a group that is written to faster than a snapshot can be written and sent: the log
-// after that snapshot must still be there when it arrives, or it has come in vain, and so has every later one.
+// Tests snapshot catch-up when writes fill the log window faster than a snapshot can be written and
+// sent. The leader must retain the log after the snapshot, or the follower would need new snapshots
+// indefinitely.
 
 import { assert } from "@std/assert";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
@@ -9,16 +10,18 @@ import type { RunningReplica } from "./standing.ts";
 const KEYS = 8;
 const WRITE_INTERVAL_MS = 5;
 const VALUE = "v".repeat(200);
-/** About ten writes. */
+/** Log window size, enough for about ten writes. */
 const LOG_WINDOW_BYTES = 4 * 1024;
-/** Files are synced several times each, so that the window has passed by long before a snapshot is there. */
+/**
+ * Sync latency. A snapshot needs several syncs, so the window moves on long before it is installed.
+ */
 const SYNC_MS = 60;
 
 function dataReplica(cluster: IdleCluster, node: SimNode): RunningReplica | undefined {
   return cluster.replicas([node]).find(({ kind }) => kind === "data");
 }
 
-/** Puts come to `node` at a steady rate, whether or not earlier ones are answered. */
+/** Sends open-loop puts to `node` at a fixed rate until `isOver` returns true. */
 function write(cluster: IdleCluster, node: SimNode, isOver: () => boolean): void {
   let count = 0;
   const next = () => {
@@ -49,7 +52,7 @@ Deno.test("a replica far behind catches up though the log outruns every snapshot
     await cluster.until("it is there again", 2000, () => applied(behind) > 0);
     const goal = applied(leader);
     await cluster.until("it has caught up", 5000, () => applied(behind) >= goal);
-    // Having caught up, it keeps up: no further snapshot is needed.
+    // The replica must then keep up with the leader.
     const held = dataReplica(cluster, behind)!.replica;
     await cluster.until("it follows closely", 2000, () => applied(leader) - held.appliedIndex < 40);
     isOver = true;

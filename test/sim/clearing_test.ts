@@ -1,5 +1,5 @@
-// A range of several steps, whose leader dies while it is cleared: the next one goes on, the client that asks again under its
-// idempotency key is answered at the end, and what was written meanwhile stays.
+// Tests leader failover during a multi-step range deletion. The next leader must finish the
+// deletion, and a retry with the same idempotency key must return the total count.
 
 import { assertEquals } from "@std/assert";
 import { CLEAR_BATCH_KEYS } from "../../src/base/limits.ts";

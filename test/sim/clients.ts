@@ -1,6 +1,9 @@
-// Clients of a simulated cluster. They enter at the node's HTTP handler, retry as a careful client does,
-// and record one operation per call: from first send to last answer, unknown where any attempt was and
-// no later one under the same key was decided (RULES 14).
+// Simulated HTTP clients that run the main workload and record its history.
+//
+// Clients call a node's HTTP handler directly and retry when that is safe. Each call is recorded as
+// one operation, from its first attempt to its last response. Its outcome is unknown if any
+// attempt's was, unless a later attempt with the same idempotency key got a definite result
+// (invariant: outcome-per-call).
 
 import type { KvInput, KvOutput, Operation, TxnInput, TxnOutput } from "../../checker/mod.ts";
 import { findBankFlaw, Teller } from "./bank.ts";
@@ -24,24 +27,24 @@ import {
 } from "./workload.ts";
 
 const ATTEMPTS_MAX = 4;
-/** The keys of transactions are of one partition; so the checker sees one state. */
+/** Checker partition of all transactions. Their keys share a partition, so they form one state. */
 const TXN_PARTITION = "t";
 
 export type RecordedOperation = Operation<KvInput | TxnInput, KvOutput | TxnOutput | null>;
 
-/** A call as recorded, with what the checker's models do not need. */
+/** A history operation plus metadata that the checker's models do not use. */
 export interface RecordedCall {
   readonly history: HistoryName;
   readonly operation: RecordedOperation;
   readonly callMs: number;
-  /** When its answer came; undefined while its outcome is unknown. */
+  /** Time of the response, or undefined if the outcome is unknown. */
   readonly returnMs: number | undefined;
   readonly ttlMs: number | undefined;
-  /** Partition of its keys, as its answer says. */
+  /** Partition named in the response. */
   readonly answeredBy: number | undefined;
 }
 
-/** By partition, the highest index that a session has seen. */
+/** Highest applied index that a session has seen, by partition. */
 export type SessionPositions = Map<number, number>;
 
 interface OpenCall {
@@ -54,7 +57,7 @@ interface OpenCall {
   output: KvOutput | TxnOutput | null;
   applied: number | undefined;
   answeredBy: number | undefined;
-  /** Surely without effect: no part of the history. */
+  /** Whether the call definitely had no effect, which excludes it from the history. */
   dropped: boolean;
 }
 
@@ -64,13 +67,13 @@ export interface ClientHost {
   readonly trace: Trace;
   readonly nodes: readonly SimNode[];
   readonly options: SimOptions;
-  /** A number above all before: the order of calls and returns. */
+  /** Returns the next logical timestamp, which totally orders invocations and returns. */
   nextMoment(): number;
-  /** A decided answer that no client should ever see. */
+  /** Reports a response that no client should ever receive. */
   onViolation(message: string): void;
 }
 
-/** One client: what it has seen, and the session its writes belong to. */
+/** State of one client: its observations and its write session. */
 interface Client {
   process: number;
   readonly revisions: Map<string, number>;
@@ -92,7 +95,7 @@ export class Clients {
   #processes = 0;
   #stopped = false;
   #busy = 0;
-  /** What each client has seen: of its writes, and of its reads. */
+  /** Applied indexes that each client has observed through its reads and writes. */
   readonly sessions: SessionPositions[] = [];
   decided = 0;
   unknown = 0;
@@ -102,18 +105,18 @@ export class Clients {
     this.#random = host.random.stream("workload");
     this.#workload = new Workload(this.#random, host.options);
     this.#http = new HttpClient(host.scheduler, this.#random, host.options.hangUpChance);
-    // Of its own, so that calls without batches stay what they were.
+    // Separate random streams keep these features from changing runs that do not use them.
     this.#batches = host.random.stream("batches");
     this.#futile = host.random.stream("futile");
     this.#together = host.random.stream("together");
   }
 
-  /** Calls that are still open. */
+  /** Number of calls in flight. */
   get busy(): number {
     return this.#busy;
   }
 
-  /** All calls that the schedule allows have been made, and have ended. */
+  /** Whether all calls that the schedule allows have finished. */
   get isExhausted(): boolean {
     return this.#busy === 0 && !this.#mayCall();
   }
@@ -143,12 +146,14 @@ export class Clients {
     };
   }
 
-  /** No new calls. */
+  /** Stops starting new calls. */
   stop(): void {
     this.#stopped = true;
   }
 
-  /** Reads every key once more, each under a process of its own. Returns how many there are. */
+  /**
+   * Starts a final read of every key, each as a new checker process. Returns the number of keys.
+   */
   readAll(): number {
     this.#http.stay();
     const keys = this.#workload.allKeys();
@@ -160,7 +165,7 @@ export class Clients {
     return keys.length;
   }
 
-  /** What was seen; calls surely without effect are left out. */
+  /** Returns the recorded calls, except those that definitely had no effect. */
   calls(): RecordedCall[] {
     return this.#calls.filter((call) => !call.dropped).map((call) => ({
       history: call.plan.history,
@@ -196,7 +201,7 @@ export class Clients {
     });
   }
 
-  /** Sends a transaction that must fail, once. */
+  /** Sends a transaction that must fail, without retrying. */
   async #tryInVain(): Promise<void> {
     const node = this.#futile.pick(this.#host.nodes.filter(({ retired }) => !retired));
     const result = await this.#http.send(node, futileCall(TXN_KEYS, this.#futile));
@@ -204,7 +209,7 @@ export class Clients {
     if (flaw !== undefined) this.#host.onViolation(flaw);
   }
 
-  /** True if its outcome is known. */
+  /** Runs one call with retries. Returns true if its outcome is known. */
   async #call(client: Client, plan: PlannedCall): Promise<boolean> {
     const { scheduler, nodes, trace } = this.#host;
     const call: OpenCall = {
@@ -224,7 +229,7 @@ export class Clients {
     const repeatable = plan.isRead || keyed !== undefined;
     const who = `c${call.process}`;
     trace.note(scheduler.nowMs, who, `#${call.call} ${JSON.stringify(plan.input)}`);
-    // What belongs to a session goes alone: a batch of one has to keep to one partition.
+    // Session writes are not batched, because a batch in a session must stay within one partition.
     const { batchChance = 0 } = this.#host.options;
     const inBatch = keyed?.["pontoon-session"] === undefined && this.#batches.chance(batchChance)
       ? batched(plan, this.#batches)
@@ -236,7 +241,7 @@ export class Clients {
       (plan.isRead || keyed?.["pontoon-session"] !== undefined);
     let doubt = false;
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      // A process that has ended refuses connections; a client that looks goes on to the next.
+      // Each attempt picks a random node, so retries get past nodes that are down.
       const node = this.#random.pick(nodes.filter(({ retired }) => !retired));
       const travelling = mayTravel && this.#together.chance(callsChance)
         ? together(sent, this.#together)
@@ -263,12 +268,12 @@ export class Clients {
     return false;
   }
 
-  /** The header that makes a write repeatable, if it shall be. */
+  /** Returns an idempotency header for the write, or undefined to send it without one. */
   #keyOf(client: Client, { plan, call }: OpenCall): Readonly<Record<string, string>> | undefined {
     const { keyedChance, sessionChance } = this.#host.options;
     if (plan.isRead || !this.#random.chance(keyedChance)) return undefined;
     if (!this.#random.chance(sessionChance)) return { "idempotency-key": `op-${call}` };
-    // One call at a time: whatever came before is answered or given up.
+    // A client has one call in flight, so all earlier calls have completed or been abandoned.
     const sequence = ++client.sequence;
     const place = `${client.sessionId};seq=${sequence};ack=${sequence - 1}`;
     const isQuick = this.#host.options.callsChance !== undefined;
@@ -301,7 +306,7 @@ export class Clients {
   }
 }
 
-/** The session has seen `index` of `partition`. */
+/** Records that the session has seen `index` of `partition`. */
 export function advance(positions: SessionPositions, partition: number, index: number): void {
   positions.set(partition, Math.max(index, positions.get(partition) ?? 0));
 }

@@ -1,5 +1,5 @@
-// One simulated process and its clock. A process runs nothing when it is dead and holds what is due while
-// it is paused; its clock may be off and go at the wrong speed.
+// Simulated processes and their clocks. A dead process runs nothing, and a paused process queues
+// its events. A clock can be skewed and can drift.
 
 import { assert } from "../../src/base/assert.ts";
 import type { Clock, TimerHandle } from "../../src/platform/ports.ts";
@@ -9,19 +9,19 @@ import type { EventOwner, Scheduler, SimEvent } from "./scheduler.ts";
 export { drainMicrotasks, Scheduler } from "./scheduler.ts";
 
 /**
- * One life of a simulated process. Everything that calls into a node's code goes through its
- * incarnation, so that a killed node never runs again and a paused one not until it is resumed.
+ * One run of a simulated process, from start to exit. Every call into a node's code goes through
+ * its incarnation, so a killed node never runs again and a paused node waits until it is resumed.
  */
 export class Incarnation implements EventOwner {
   readonly scheduler: Scheduler;
   readonly name: string;
   #state: "running" | "paused" | "dead" = "running";
-  /** Events that came due while paused. */
+  /** Events that became due while the process was paused. */
   #held: SimEvent[] = [];
   readonly #onDeath: ((silently: boolean) => void)[] = [];
-  /** Takes what the process's own code throws; without it that ends the simulation. */
+  /** Handler for exceptions thrown by the process. If null, an exception aborts the simulation. */
   onUncaught: ((cause: unknown) => void) | null = null;
-  /** Its code has run since this was last set to false. */
+  /** Whether the process has run since this flag was last cleared. */
   touched = false;
 
   constructor(scheduler: Scheduler, name: string) {
@@ -42,7 +42,7 @@ export class Incarnation implements EventOwner {
     return this.scheduler.schedule(delayMs, callback, this);
   }
 
-  /** Runs an event of this process, if it may run. */
+  /** Runs `event`, queues it if the process is paused, or drops it if the process is dead. */
   enter(event: SimEvent): void {
     if (this.#state === "dead") return;
     if (this.#state === "paused") return void this.#held.push(event);
@@ -51,7 +51,9 @@ export class Incarnation implements EventOwner {
     if (callback !== null) this.#call(callback);
   }
 
-  /** Runs `callback` within the current event; later if the process is paused, never if dead. */
+  /**
+   * Runs `callback` synchronously. Defers it if the process is paused and drops it if it is dead.
+   */
   run(callback: () => void): void {
     if (this.#state === "running") this.#call(callback);
     else if (this.#state === "paused") this.schedule(0, callback);
@@ -67,12 +69,12 @@ export class Incarnation implements EventOwner {
     }
   }
 
-  /** As by SIGSTOP: nothing runs, nothing is lost. */
+  /** Pauses the process like SIGSTOP. No events are lost. */
   pause(): void {
     if (this.#state === "running") this.#state = "paused";
   }
 
-  /** As by SIGCONT: what was due meanwhile runs now, each as an event of its own. */
+  /** Resumes the process like SIGCONT. Each queued event is rescheduled to run now. */
   resume(): void {
     if (this.#state !== "paused") return;
     this.#state = "running";
@@ -88,8 +90,8 @@ export class Incarnation implements EventOwner {
   }
 
   /**
-   * As by SIGKILL. `silently`: the machine died with it, so that no connection is reset and peers see
-   * nothing but silence.
+   * Kills the process like SIGKILL. With `silently`, the machine dies too, so connections are not
+   * closed and peers get no notification.
    */
   kill(options: { silently?: boolean } = {}): void {
     if (this.#state === "dead") return;
@@ -98,37 +100,37 @@ export class Incarnation implements EventOwner {
     for (const callback of this.#onDeath) callback(options.silently ?? false);
   }
 
-  /** Called by simulated devices that have to notice the death. */
+  /** Registers a callback that runs when the process dies. */
   onDeath(callback: (silently: boolean) => void): void {
     this.#onDeath.push(callback);
   }
 }
 
 /**
- * What is deferred runs at the end of a turn of the event loop. Now and then a turn takes a moment, and what arrives
- * meanwhile is handled first.
+ * Probability that an event loop turn takes simulated time. Deferred callbacks run at the end of a
+ * turn, so events that arrive during a long turn run before them.
  */
 const LONG_TURN_CHANCE = 0.1;
 const LONG_TURN_MS_MAX = 0.5;
 
-/** The wall clock of a simulation's start: some day in 2026. */
+/** Wall clock time at the start of a simulation, in May 2026. */
 export const SIMULATION_EPOCH_MS = 1_780_000_000_000;
 
-/** A node's Clock, which may be off and go at the wrong speed. */
+/** A node's `Clock`, with configurable skew and drift. */
 export class SimClock implements Clock {
   readonly #incarnation: Incarnation;
-  /** True time and this clock's own when the rate was last set. */
+  /** Simulation time and this clock's own time at the last rate change. */
   #baseTrueMs: number;
   #baseOwnMs = 0;
   #rate = 1;
   readonly #startWallMs: number;
   readonly #random: SeededRandom | undefined;
-  /** When the last turn ends; in the simulation's time. */
+  /** Simulation time at which the latest event loop turn ends. */
   #turnEndsMs = 0;
-  /** Added to the wall clock; may be changed at any time. */
+  /** Offset added to the wall clock. It may be changed at any time. */
   wallOffsetMs = 0;
 
-  /** With `random` some turns of the event loop take their time. */
+  /** Creates a clock. If `random` is given, some event loop turns take simulated time. */
   constructor(incarnation: Incarnation, random?: SeededRandom) {
     this.#incarnation = incarnation;
     this.#random = random;
@@ -136,7 +138,9 @@ export class SimClock implements Clock {
     this.#startWallMs = SIMULATION_EPOCH_MS + this.#baseTrueMs;
   }
 
-  /** Sets the speed of both clocks from now on (1 is right). Timers that are set already stay. */
+  /**
+   * Sets the rate of the monotonic and wall clocks (1 is accurate). Existing timers are unaffected.
+   */
   setRate(rate: number): void {
     assert(rate > 0, `clock rate out of range: ${rate}`);
     this.#baseOwnMs = this.monotonicMs();

@@ -1,3 +1,5 @@
+// Tests the simulator's scheduler, processes, clocks and random number generator.
+
 import { assert, assertEquals, assertNotEquals, assertRejects } from "@std/assert";
 import { Incarnation, Scheduler, SimClock } from "./clock.ts";
 import { SeededRandom } from "./random.ts";

@@ -1,5 +1,5 @@
-// One end of a simulated TCP connection: what is on its way to it, what has arrived, and the kernel's part
-// in its end. Never loses or reorders a byte while the connection lives.
+// Simulated TCP connection with delays, fragmentation, backpressure, FIN and RST. Bytes are never
+// lost or reordered while the connection is open.
 
 import { assert } from "../../src/base/assert.ts";
 import { copyRange } from "../../src/base/bytes.ts";
@@ -8,19 +8,21 @@ import type { Incarnation, Scheduler } from "./clock.ts";
 import type { DirectedLink } from "./link.ts";
 import type { SeededRandom } from "./random.ts";
 
-/** Bytes on their way are kept in buffers of this size. */
+/** Size of the shared buffers that hold bytes in flight. */
 const SLAB_BYTES = 64 * 1024;
 let slab = new Uint8Array(SLAB_BYTES);
 let slabUsed = 0;
 
-/** `bytes[start, end)`: a view of each piece would cost more than its way through the network. */
+/**
+ * The range `bytes[start, end)`. Creating a typed array view would cost more than delivering it.
+ */
 interface Piece {
   readonly bytes: Uint8Array;
   readonly start: number;
   readonly end: number;
 }
 
-/** A copy that is never written to; many share a buffer, which is cheaper than one each. */
+/** Returns an immutable copy of `bytes`. Small copies share a slab to save allocations. */
 function copyOf(bytes: Uint8Array): Piece {
   const { length } = bytes;
   if (length > SLAB_BYTES / 8) return { bytes: bytes.slice(), start: 0, end: length };
@@ -33,7 +35,7 @@ function copyOf(bytes: Uint8Array): Piece {
   return { bytes: slab, start: slabUsed - length, end: slabUsed };
 }
 
-/** What a connection needs of the network. */
+/** The parts of the network that a connection uses. */
 export interface Wire {
   readonly scheduler: Scheduler;
   readonly random: SeededRandom;
@@ -44,42 +46,42 @@ export interface Wire {
   };
   delayMs(link: DirectedLink): number;
   isOff(name: string): boolean;
-  /** Sees what is sent on a link, in whole frames; undefined if the link is not watched. */
+  /** Observer of writes, called with complete frames. Undefined if traffic is not recorded. */
   readonly onSend:
     | ((link: DirectedLink, forward: boolean, bytes: Uint8Array) => Sent | undefined)
     | undefined;
 }
 
-/** What a watcher of the link keeps of a write. */
+/** An observer's record of one write. */
 export interface Sent {
-  /** Set when its last byte has arrived. */
+  /** Time at which the last byte was delivered. */
   deliveredMs: number | undefined;
 }
 
-/** What travels: bytes, or the end of the stream. */
+/** A segment in flight: data or the end of the stream. */
 interface Chunk {
   readonly piece: Piece | "end";
   arrived: boolean;
-  /** Of the last chunk of a write, if the link is watched. */
+  /** Observer's record, set on the last chunk of a write if traffic is recorded. */
   sent: Sent | undefined;
 }
 
-/** One end of a connection. Holds what has arrived for it and what is on its way to it. */
+/** One end of a connection. It holds its own inbound data, both in flight and unread. */
 export class SimConnection implements Connection {
   readonly remote: Address;
   readonly #wire: Wire;
   readonly #link: DirectedLink;
   readonly #owner: Incarnation;
-  /** The owner's open connections, this one among them. */
+  /** The owner's open connections, including this one. */
   readonly #siblings: Set<SimConnection>;
   readonly #isDialler: boolean;
   #peer: SimConnection | null = null;
-  /** On its way to this end, in order. */
+  /** Chunks in flight to this end, in order. */
   readonly #coming: Chunk[] = [];
-  /** Arrived, not yet read. */
+  /** Data that was delivered but not yet read. */
   readonly #unread: Piece[] = [];
   #unreadOffset = 0;
-  /** Bytes on their way or unread: what the other end has to wait for. */
+  /** Bytes in flight or unread. The peer's writes block while this exceeds the buffer size. */
   #pendingBytes = 0;
   #ended = false;
   #closed = false;
@@ -89,7 +91,7 @@ export class SimConnection implements Connection {
     resolve: (count: number | null) => void;
     reject: (cause: Error) => void;
   } | null = null;
-  /** Of the other end's write that waits for room here. */
+  /** Callback that resumes the peer's write when it is blocked on this end's buffer. */
   #roomWanted: (() => void) | null = null;
 
   constructor(
@@ -110,7 +112,7 @@ export class SimConnection implements Connection {
     siblings.add(this);
   }
 
-  /** Makes the acceptor's end of this dialled connection. */
+  /** Creates the accepting end of this dialled connection. */
   accepted(owner: Incarnation, siblings: Set<SimConnection>): SimConnection {
     const remote = `${this.#owner.name}:0`;
     const far = new SimConnection(this.#wire, this.#link, owner, siblings, false, remote);
@@ -124,7 +126,7 @@ export class SimConnection implements Connection {
     this.#siblings.delete(this);
   }
 
-  /** Whether what comes to this end is held. */
+  /** Whether delivery to this end is blocked. */
   get #isBlocked(): boolean {
     return this.#isDialler ? this.#link.backwardBlocked : this.#link.forwardBlocked;
   }
@@ -170,7 +172,9 @@ export class SimConnection implements Connection {
     peer.#coming[peer.#coming.length - 1].sent = onSend(this.#link, this.#isDialler, bytes);
   }
 
-  /** Sends Raft frames again that were sent before `bytes`, which are whole frames. */
+  /**
+   * Resends earlier Raft frames as late duplicates, then remembers the complete frames in `bytes`.
+   */
   #sendLate(bytes: Uint8Array): void {
     for (const frame of this.#link.lateFrames(bytes[4], this.#wire.random)) {
       this.#send({ bytes: frame, start: 0, end: frame.length });
@@ -190,7 +194,9 @@ export class SimConnection implements Connection {
     this.#wakeWriters();
   }
 
-  /** The process is gone. Its kernel says so to the other end, unless the machine is gone too. */
+  /**
+   * Handles the death of the owning process. Its kernel sends a FIN unless the machine died too.
+   */
   ownerDied(silently: boolean): void {
     if (this.#closed) return;
     this.#closed = true;
@@ -199,14 +205,14 @@ export class SimConnection implements Connection {
     if (!silently && this.#broken === null) this.#dispatch("end");
   }
 
-  /** Breaks the connection at both ends, as by an RST. */
+  /** Breaks both ends of the connection, like an RST. */
   reset(): void {
     const peer = this.#peer;
     this.#break();
     if (peer !== null) peer.#break();
   }
 
-  /** The path is open again: what arrived meanwhile can be had. */
+  /** Delivers the data that arrived while the path was blocked. */
   pathOpened(): void {
     this.#deliver();
   }
@@ -219,7 +225,7 @@ export class SimConnection implements Connection {
     this.#wakeWriters();
   }
 
-  /** Lets the writes of both ends that wait for room go on to see what happened. */
+  /** Wakes blocked writes at both ends so that they observe the close or reset. */
   #wakeWriters(): void {
     this.#wakeWriter();
     const peer = this.#peer;
@@ -232,7 +238,7 @@ export class SimConnection implements Connection {
     proceed?.();
   }
 
-  /** Cuts bytes at random places and sends the pieces off. */
+  /** Splits `piece` at random offsets and sends the fragments. */
   #send(piece: Piece): void {
     const { random, options } = this.#wire;
     const { bytes, end } = piece;
@@ -257,7 +263,7 @@ export class SimConnection implements Connection {
     });
   }
 
-  /** Takes what has arrived in order, if the path is open. */
+  /** Delivers arrived chunks in order, unless the path is blocked. */
   #deliver(): void {
     while (this.#coming.length > 0 && this.#coming[0].arrived && !this.#isBlocked) {
       const { piece, sent } = this.#coming.shift()!;
@@ -273,7 +279,7 @@ export class SimConnection implements Connection {
     this.#serveRead();
   }
 
-  /** Bytes came for a closed end: its kernel answers with an RST. */
+  /** Sends an RST in response to data that arrived at a closed end. */
   #answerReset(): void {
     const peer = this.#peer;
     if (peer === null || peer.#broken !== null || this.#wire.isOff(this.#owner.name)) return;

@@ -1,6 +1,8 @@
-// Clients that build on locks, leases, counters and cleared ranges. Each works on keys of its own, and on a counter and a
-// lock that all share; it repeats every request under its idempotency key until that is decided. So it knows what each
-// answer has to be, whatever happens to nodes, links and clocks. Judges by itself.
+// Self-checking workload for locks, leases, counters and range deletion.
+//
+// Each client uses private keys plus one shared counter and one shared lock. It retries every
+// request with the same idempotency key until it gets a definite result, so it can predict the
+// results under any fault.
 
 import { placePrefix } from "../../src/base/lock_keys.ts";
 import type { Scheduler } from "./clock.ts";
@@ -13,11 +15,13 @@ import type { Answer } from "./workload.ts";
 
 const PAUSE_MS = 60;
 const RETRY_MS = 60;
-/** Clocks go up to a tenth too fast or too slow, two of them in opposite directions. */
+/** Bound on the ratio of two clock rates. Each clock can run up to 10% fast or slow. */
 const DRIFT = 1.25;
 const LOCK = "shared";
 const LINE = `{lock/${LOCK}}/`;
-/** Of the lock's partition, where a transaction can compare the token. */
+/**
+ * Key in the lock's partition, so that a transaction can check the fencing token when writing it.
+ */
 const GUARDED = `{lock/${LOCK}}guarded`;
 const COUNT_PATH = `/key/${encodeURIComponent("{q}count")}`;
 const INITIAL = { appended: 0, number: 0, sum: 0 };
@@ -31,17 +35,17 @@ export interface CoordinatorHost {
   onViolation(message: string): void;
 }
 
-/** When a client may take itself for the holder of the lock. */
+/** Interval during which a client is entitled to believe that it holds the lock. */
 interface Claim {
   readonly token: number;
   readonly fromMs: number;
   readonly untilMs: number;
 }
 
-/** The run ends before the request was decided. */
+/** Thrown when the run ends before a request gets a definite result. */
 class Stopped extends Error {}
 
-// deno-lint-ignore no-explicit-any -- answers are looked into by name
+// deno-lint-ignore no-explicit-any -- responses are untyped JSON
 type Json = any;
 
 export class Coordinators {
@@ -51,7 +55,10 @@ export class Coordinators {
   #isStopped = false;
   #calls = 0;
   busy = 0;
-  /** Increments of the shared counter: those that were decided, and those that may have been done. */
+  /**
+   * Number of acknowledged increments of the shared counter. `#uncertain` counts the undecided
+   * ones.
+   */
   #counted = 0;
   #uncertain = 0;
   readonly #sums = new Set<string>();
@@ -59,7 +66,7 @@ export class Coordinators {
   /** Each tenant's latest lease. */
   readonly #tenantLeases = new Map<string, number>();
   readonly #claims: Claim[] = [];
-  /** Guarded writes by their place in the log, with the token they were written under. */
+  /** Log index and fencing token of each write guarded by the lock. */
   readonly #guarded: (readonly [applied: number, token: number])[] = [];
 
   constructor(host: CoordinatorHost) {
@@ -77,7 +84,7 @@ export class Coordinators {
     for (const [own, other] of ["ab", "ba"]) this.#begin(() => this.#liveAsTenant(own, other));
   }
 
-  /** No new requests, and none is repeated. */
+  /** Stops new requests and retries. */
   stop(): void {
     this.#isStopped = true;
   }
@@ -114,8 +121,8 @@ export class Coordinators {
   }
 
   /**
-   * Works as one of two tokens that send the same requests under the same idempotency keys. Neither
-   * may get the other's result, or attach a key to the other's lease.
+   * Runs one of two tenants that use different bearer tokens but the same idempotency keys. Neither
+   * may get the other's result or attach a key to the other's lease.
    */
   async #liveAsTenant(token: string, other: string): Promise<void> {
     let calls = 0;
@@ -145,7 +152,7 @@ export class Coordinators {
       const attached = await post("/txn", { then: [{ ...put, lease }] });
       check(attached.code === "no-lease", "attached to a foreign lease", attached);
 
-      // A long value, which comparisons and reads in the log see as its document.
+      // Grow a large collection. Comparisons and reads in a transaction must see its JSON value.
       items.push(String(calls));
       const headers = { ...condition, "content-type": "application/x-redis-list+json" };
       const added = await post(`/key/${encodeURIComponent(key)}/items`, items.slice(-1), headers);
@@ -160,7 +167,7 @@ export class Coordinators {
     }
   }
 
-  /** Repeats the request until it is decided. */
+  /** Retries the request until it gets a definite result. */
   async #request(
     method: string,
     path: string,
@@ -190,7 +197,7 @@ export class Coordinators {
     throw new Stopped();
   }
 
-  /** The document of an answer that has to be 200. */
+  /** Returns the parsed response body. Throws unless the status is 200. */
   async #ok(method: string, path: string, document?: unknown): Promise<Json> {
     const { status, body } = await this.#request(method, path, document);
     if (status !== 200) throw new Error(`${method} ${path} was answered ${status}: ${body}`);
@@ -206,7 +213,10 @@ export class Coordinators {
     this.#sums.add(value);
   }
 
-  /** Takes the lock, writes under its token, perhaps after a pause that is too long, and gives it up, perhaps. */
+  /**
+   * Acquires the lock and writes under its fencing token, sometimes after pausing past the TTL.
+   * Usually releases the lock afterwards.
+   */
   async #hold(): Promise<void> {
     const { scheduler } = this.#host;
     const ttlMs = this.#random.pick([500, 1000]);
@@ -218,7 +228,7 @@ export class Coordinators {
     const { token } = JSON.parse(taken.body);
     let fromMs = scheduler.nowMs;
     if (wait > 0) {
-      // The answer may be old: a renewal gives a beginning to count from.
+      // After a wait the grant time is unknown, so renew to get a known start for the TTL.
       sentMs = scheduler.nowMs;
       if (!await this.#renew(token)) return;
       fromMs = scheduler.nowMs;
@@ -249,7 +259,7 @@ export class Coordinators {
     return status === 200;
   }
 
-  /** Two keys of a lease are there together, and gone together, and not before its time. */
+  /** Checks that two keys attached to one lease expire atomically and not early. */
   async #lease(key: string): Promise<void> {
     const { scheduler } = this.#host;
     const ttlMs = this.#random.pick([300, 900]);
@@ -285,7 +295,7 @@ export class Coordinators {
     }
   }
 
-  /** Operations that compute, on keys that no other client writes: every result is known before. */
+  /** Runs read-modify-write operations on private keys and checks them against a local model. */
   async #compute(key: string, known: typeof INITIAL): Promise<void> {
     const amount = this.#random.int(9);
     const { results } = await this.#ok("POST", "/txn", {
@@ -309,7 +319,10 @@ export class Coordinators {
     }
   }
 
-  /** Reads the shared counter once more, when all is calm, and judges what all of them saw. */
+  /**
+   * Reads the shared counter after the faults have healed, and checks the counter and lock
+   * histories.
+   */
   conclude(): void {
     if ((this.#host.options.coordinators ?? 0) === 0) return;
     this.#isStopped = false;

@@ -1,6 +1,10 @@
-// Programs that keep the SDK's copy of all keys in memory (kv.copy), and others that write whatever changes a partition in
-// a way of its own. A copy must be what the logs made of each partition up to the index that its last poll named, must have
-// all that was acknowledged as long before as a reader allows, and all that its own client has seen.
+// Self-checking workload for the SDK's client-side cache (`kv.copy`). Readers cache all keys while
+// a writer issues puts, deletes, range deletions, TTL writes, transactions and collection writes.
+//
+// The cache must:
+// - equal the state produced by each partition's log up to the index of its last poll;
+// - include every write acknowledged more than `maxStalenessMs` ago;
+// - include everything that its own client has seen.
 
 import type { PartitionId } from "../../src/base/ids.ts";
 import { READABLE_LEVEL } from "../../src/base/levels.ts";
@@ -22,14 +26,14 @@ import type { SeededRandom } from "./random.ts";
 
 const POLL_MS = 40;
 const LOOK_MS = 25;
-/** Of an answer that breaks off before its end. */
+/** Probability that a poll response is truncated. */
 const CUT_CHANCE = 0.1;
 const STALE = { consistency: "stale", json: "text" } as const;
 const HASH = "application/x-redis-hash+json";
 
 export interface CopierHost extends ClientHost {
   readonly sessions: readonly SessionPositions[];
-  /** What is known of a partition's log. */
+  /** Returns the recorded facts about a partition's log. */
   factsOf(partition: PartitionId): GroupFacts;
 }
 
@@ -56,7 +60,7 @@ export class Copiers {
     if (copiers > 0) this.#begin(() => this.#stir());
   }
 
-  /** No new copies. */
+  /** Stops the readers and the writer. */
   stop(): void {
     this.#isStopped = true;
   }
@@ -67,7 +71,7 @@ export class Copiers {
       .finally(() => this.busy--);
   }
 
-  /** What becomes of these writes the logs tell. */
+  /** Sends random writes. Their results are ignored because the logs are the source of truth. */
   async #stir(): Promise<void> {
     while (!this.#isStopped) {
       await this.#http.pause(this.#random.between(0, 60));
@@ -113,7 +117,7 @@ export class Copiers {
   }
 }
 
-/** A partition's state, made of its log. */
+/** Reference state of a partition, built by replaying its log. */
 interface Truth {
   readonly machine: StoreMachine;
   index: number;
@@ -127,13 +131,13 @@ class Copier {
   readonly #isStopped: () => boolean;
   readonly #truths = new Map<PartitionId, Truth>();
   readonly #keys = new Set<string>();
-  /** What the cluster began with, and keeps. */
+  /** Maps a key to its partition. The mapping is fixed for the life of the cluster. */
   #partitionOf: (key: string) => PartitionId = () => 0;
-  /** By partition: the index that the copy's last poll named. */
+  /** Applied index reported by the cache's last poll, by partition. */
   #known = new Map<PartitionId, number>();
-  /** What was acknowledged to any client, and when. */
+  /** Timestamped samples of the indexes acknowledged to any client. */
   readonly #acknowledged: { readonly atMs: number; readonly positions: SessionPositions }[] = [];
-  /** What the program's own client has seen. */
+  /** Indexes that the cache's own client has seen. */
   #seen: SessionPositions = new Map();
 
   constructor(
@@ -152,7 +156,7 @@ class Copier {
   async live(): Promise<void> {
     const { scheduler } = this.#host;
     while (!this.#isStopped()) {
-      // One of its clocks stands still: the machine sleeps, or somebody sets it back.
+      // Sometimes freeze one clock, as when the machine is suspended or the wall clock is set back.
       const [monotonic, wall] = this.#random.pick([[1, 0], [0, 1], [1, 1]]);
       const ages = new Ages(() => monotonic * scheduler.nowMs, () => wall * scheduler.nowMs);
       const parts = this.#parts(ages);
@@ -179,7 +183,7 @@ class Copier {
     }
   }
 
-  /** The parts of the SDK that stand between a copy and the cluster. */
+  /** Returns stubs for the SDK components that connect a cache to the cluster. */
   #parts(ages: Ages): CopyParts | undefined {
     const topology = this.#host.nodes.map(({ life }) => life?.running?.node.topology)
       .find((one) => one?.isKnown);
@@ -208,7 +212,7 @@ class Copier {
     const attempt = await this.#http.send(node, {
       method: "GET",
       path: target,
-      // Short, so that some polls do without a partition that has no leader.
+      // With the short timeout, some polls skip a partition that has no leader.
       headers: { "pontoon-timeout-ms": this.#random.pick(["200", "1500"]) },
     });
     const { trace, scheduler } = this.#host;
@@ -238,7 +242,7 @@ class Copier {
     }
   }
 
-  /** Reads a key as `kv.get` does: what the copy lacks is asked for, and kept. */
+  /** Reads a key as `kv.get` does: a cache miss is fetched and stored. */
   async #readThrough(copies: Copies, parts: CopyParts): Promise<void> {
     const key = `c${this.#random.int(30)}`;
     const ask = () => parts.caller.call({ target: `/key/${key}?consistency=stale` } as never);
@@ -247,7 +251,8 @@ class Copier {
     });
   }
 
-  // ------------------------------------------------------------------------------------------ judging
+  // -----------------------------------------------------------------------------------------
+  // checking
 
   #look(copy: MemoryCopy): void {
     const { scheduler, sessions } = this.#host;
@@ -286,7 +291,7 @@ class Copier {
     this.#lookAtList(copy, maxStalenessMs, due?.positions);
   }
 
-  /** A list is of all partitions: each must be as fresh as is asked for. */
+  /** Checks a cached list. It spans all partitions, and each must meet the staleness bound. */
   #lookAtList(copy: MemoryCopy, maxStalenessMs: number | undefined, due?: SessionPositions): void {
     const page = copy.list({ prefix: "" }, { ...STALE, maxStalenessMs });
     if (page === undefined) return;
@@ -304,7 +309,9 @@ class Copier {
     this.#host.onViolation(`a copy lists ${listed}, there are ${keys}`);
   }
 
-  /** What no copy knows of: it has a time to live, or is a long value. */
+  /**
+   * Returns whether the cache must serve `key`. It may miss keys with a TTL and large collections.
+   */
   #mustAnswer(key: string, partition: PartitionId): boolean {
     if (this.#keepsReads || !this.#known.has(partition)) return false;
     const record = this.#recordOf(key, partition);
@@ -320,20 +327,26 @@ class Copier {
     if (ttlMs <= 0) return "has outlived its end";
     const record = this.#recordOf(key, partition);
     if (revision === 0 && this.#isOver(key, partition)) return undefined;
-    // What was read since the last poll may be newer.
+    // A key fetched since the last poll may be newer than the poll's index.
     if (this.#keepsReads && revision > index) return undefined;
     if (revision !== (record?.revision ?? 0)) return "is of another revision";
     if (record === undefined || record.contentType === HASH) return undefined;
     return typeof value !== "string" || record.value === value ? undefined : "differs";
   }
 
-  /** Copies are filled from lists, which leave out what is over. The log may tell of it much later. */
+  /**
+   * Returns whether `key` has expired. A cache is filled from lists, which omit expired keys long
+   * before the log may record their deletion.
+   */
   #isOver(key: string, partition: PartitionId): boolean {
     const nowMs = SIMULATION_EPOCH_MS + this.#host.scheduler.nowMs;
     return (this.#recordOf(key, partition)?.expiresAtMs ?? Infinity) <= nowMs;
   }
 
-  /** Expired ones included: a copy is told of their end by an event. */
+  /**
+   * Returns the reference record even if it has expired, since a cache learns of expiry by an
+   * event.
+   */
   #recordOf(key: string, partition: PartitionId): RecordView | undefined {
     const store = this.#truths.get(partition)?.machine.store;
     const range = { start: key, end: `${key}\0`, reverse: false };

@@ -1,4 +1,4 @@
-// The number of copies, changed while nodes go and come and a client writes.
+// Tests changing the replication factor under write load, with and without node crashes.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { SeededRandom } from "./random.ts";
@@ -52,7 +52,7 @@ Deno.test("copies grow and shrink while nodes are killed, and every write is don
       return level === newest;
     });
     let writes = 0;
-    /** As the SDK does: under a key, again until it is answered, for 10 s at most. */
+    /** Writes a key as the SDK does: retries with one idempotency key for up to 10 s. */
     const write = async () => {
       const path = `/key/k${writes}`;
       const headers = { "idempotency-key": `w${writes++}` };
@@ -78,7 +78,7 @@ Deno.test("copies grow and shrink while nodes are killed, and every write is don
         assert(i < 3000, `not ${copies} copies, seed ${seed}`);
         await write();
         await cluster.run(20);
-        // One after the other: three copies survive one loss.
+        // Crash one node at a time, because three replicas tolerate only one failure.
         if (i % 40 !== 20 || !cluster.nodes.every(isUp)) continue;
         const node = random.pick(others);
         node.crash();

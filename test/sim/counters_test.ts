@@ -1,5 +1,5 @@
-// Counters through crashes: several clients increment the same keys, alone and in transactions, and repeat what was not
-// decided under its idempotency key, while the leader is killed again and again. None is lost, none counts twice.
+// Tests exactly-once increments. Several clients increment the same keys, directly and in
+// transactions, and retry with idempotency keys while the leader is killed repeatedly.
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
@@ -11,7 +11,9 @@ const INCREMENTS = 60;
 const KILLS = 6;
 const ATTEMPT_MS = 1500;
 
-/** Sends a request to a node that runs; undefined if no answer comes, as when the node dies. */
+/**
+ * Sends one request and returns its status, or undefined if the node is down or does not respond.
+ */
 function attempt(
   cluster: IdleCluster,
   place: number,

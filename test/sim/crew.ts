@@ -1,16 +1,19 @@
-// Jobs done by several workers at a time, whose results come in the order of the jobs.
+// Worker pool that runs jobs concurrently and returns their results in job order.
 
 export class Crew<Job, Result> {
   readonly #jobs: Iterator<Job>;
   readonly #idle: ((job: Job) => Promise<Result>)[];
   readonly #openMax: number;
-  /** In the order of the jobs: the result that was taken last, and those of what was begun since. */
+  /**
+   * Open jobs in order: the result returned last, followed by those of the jobs started after it.
+   */
   readonly #open: Promise<Result>[] = [];
   #stopped = false;
 
   /**
-   * `jobs` is asked for another one when a worker is free and fewer than `openMax` are open. A job is open until the
-   * result after its own is asked for: with an `openMax` of 1 nothing runs beside what the caller does with a result.
+   * Creates a pool that takes the next job whenever a worker is idle and fewer than `openMax` jobs
+   * are open. A job stays open until the caller requests the following result, so with an `openMax`
+   * of 1 no job runs while the caller processes a result.
    */
   constructor(
     workers: Iterable<(job: Job) => Promise<Result>>,
@@ -22,14 +25,14 @@ export class Crew<Job, Result> {
     this.#openMax = openMax;
   }
 
-  /** The next result; undefined once there is no further job. */
+  /** Returns the next result, or undefined if no jobs remain. */
   async next(): Promise<Result | undefined> {
     this.#open.shift();
     this.#begin();
     return await this.#open[0];
   }
 
-  /** Begins nothing more. */
+  /** Stops starting new jobs. */
   stop(): void {
     this.#stopped = true;
   }

@@ -1,4 +1,5 @@
-// Several workers at a time: what comes of it is in the order of the jobs, and what becomes of one costs no other.
+// Tests parallel campaigns: results stay in seed order, and a failed worker affects only its own
+// seed.
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { type CampaignOptions, newCampaign, runCampaign, type Runner } from "./campaign.ts";
@@ -15,7 +16,7 @@ const OPTIONS: CampaignOptions = {
   stopped: () => false,
 };
 
-/** Seeds of which the later ones end first; 5 and 7 fail. */
+/** Fake runner on which later seeds tend to finish first. Seeds 5 and 7 fail. */
 const runner: Runner = async ({ seed }) => {
   for (let i = seed % 4; i < 4; i++) await new Promise((resolve) => setTimeout(resolve));
   return {
@@ -31,7 +32,7 @@ const runner: Runner = async ({ seed }) => {
   };
 };
 
-/** What a campaign with `width` runners leaves, and the seeds that were begun. */
+/** Runs a campaign with `width` runners. Returns its final state and the seeds that it started. */
 async function outcomeOf(width: number, options: CampaignOptions) {
   const state = newCampaign(1, 12, {});
   const begun: number[] = [];

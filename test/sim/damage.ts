@@ -1,5 +1,6 @@
-// Where a simulated disk may be damaged so that the product must notice: the log before its durable mark, and
-// snapshot files. Damage after the mark can't be told from a torn tail (RULES 2), so it promises nothing.
+// Disk corruption that recovery must detect: bit rot and misdirected writes in the WAL before its
+// durable mark, and bit rot in snapshot files. Damage after the mark is indistinguishable from a
+// torn tail, so detecting it is not guaranteed (invariant: torn-tail-or-corrupt).
 
 import { readMark } from "../../src/wal/mark.ts";
 import { segmentName, segmentSequence } from "../../src/wal/format.ts";
@@ -8,10 +9,10 @@ import type { SimDisk } from "./disk.ts";
 const LOG_FOLDER = "wal";
 const SNAPSHOT_FOLDER = "snapshots";
 
-/** A write of the log that landed elsewhere. */
+/** A WAL write that landed at the wrong offset. */
 export interface Misdirected {
   readonly segment: number;
-  /** First byte after the place where it should be. */
+  /** Exclusive end offset of the intended write. */
   readonly end: number;
 }
 
@@ -20,7 +21,7 @@ interface Span {
   readonly bytes: number;
 }
 
-/** The parts of the log that its mark proves durable. */
+/** Returns the WAL ranges that precede the durable mark. */
 function durableSpans(disk: SimDisk): Span[] {
   const reading = readMark(disk, LOG_FOLDER);
   if (reading.kind !== "ok") return [];
@@ -36,12 +37,12 @@ function durableSpans(disk: SimDisk): Span[] {
   return spans;
 }
 
-/** Flips a bit at each of `places` (0 to 1) in the log before its mark; says where. */
+/** Flips a bit at each relative position (0 to 1) in the durable WAL. Returns the locations. */
 export function rotLog(disk: SimDisk, places: readonly number[]): string[] {
   return rotSpans(disk, durableSpans(disk), places);
 }
 
-/** Flips a bit at each of `places` (0 to 1) in the newest snapshot files; says where. */
+/** Flips a bit at each relative position (0 to 1) in the snapshot files. Returns the locations. */
 export function rotSnapshots(disk: SimDisk, places: readonly number[]): string[] {
   const spans = disk.list(SNAPSHOT_FOLDER).filter((name) => name.endsWith(".snap"))
     .map((name) => `${SNAPSHOT_FOLDER}/${name}`)
@@ -66,7 +67,9 @@ function rotSpans(disk: SimDisk, spans: readonly Span[], places: readonly number
   return flipped;
 }
 
-/** Sends the next write of the log's newest segment to `place` (0 to 1) of it; tells when it is done. */
+/**
+ * Redirects the next WAL write to a relative position (0 to 1) in its segment, and calls `onDone`.
+ */
 export function misdirectLogWrite(
   disk: SimDisk,
   place: number,
@@ -77,14 +80,16 @@ export function misdirectLogWrite(
     if (segment === undefined || offset === 0) return undefined;
     const sizeBytes = disk.open(path).sizeSync();
     const landing = Math.floor(place * (sizeBytes - lengthBytes) / 512) * 512;
-    // On top of itself, or where the end of the log would seem to be: no misdirection that could show.
+    // Skip offsets close to the intended one, where the misdirection might be undetectable.
     if (landing < 0 || Math.abs(landing - offset) < lengthBytes + 4096) return undefined;
     onDone({ segment, end: offset + lengthBytes }, landing);
     return landing;
   };
 }
 
-/** Whether the mark says that what was misdirected had been durable, so that recovery must notice. */
+/**
+ * Returns whether the durable mark has passed the misdirected write, so recovery must detect it.
+ */
 export function isProvenDurable(disk: SimDisk, { segment, end }: Misdirected): boolean {
   const reading = readMark(disk, LOG_FOLDER);
   if (reading.kind !== "ok") return false;

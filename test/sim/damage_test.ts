@@ -1,5 +1,6 @@
-// Damage of what was durable, wherever it is: the node that suffered it may lose its copies, but never begins
-// anew under an id that has voted, and the cluster goes on and mends itself (RULES 4).
+// Tests recovery from corruption of durable data. The damaged node may lose its replicas, but never
+// restarts one from scratch under an ID that has voted, and the cluster repairs itself (invariant:
+// damaged-replica-never-votes).
 
 import { assert, assertEquals } from "@std/assert";
 import type { Fault } from "./faults.ts";
@@ -34,7 +35,7 @@ Deno.test("a node whose log has rotted anywhere before its durable mark is mende
       file: "log",
       power: i % 2 === 0,
       downMs: 50,
-      // What stands before is the segment's header, most of it empty; then the records of creation.
+      // Skip the mostly empty segment header, and start at the replica creation records.
       places: [0.55 + 0.45 * (i + 0.5) / 8],
     };
     const result = await runSchedule(scheduleOf(100 + i, fault), { record: true });
@@ -71,7 +72,7 @@ Deno.test("a write of the log that landed elsewhere is noticed at the next start
   assert(noticed > 0);
 });
 
-/** The names of the log's lines about replicas that began, and of those that were givenUp up unseen. */
+/** Collects from the logs the replicas that were created and those abandoned as possibly lost. */
 function replicaLines(): {
   readonly created: string[];
   readonly givenUp: string[];
@@ -99,7 +100,7 @@ Deno.test("what the map names only after a damaged node has come back begins at 
     for (let i = 0; i < 40; i++) {
       await cluster.fetch(asked, `/key/k${i}`, { method: "PUT", body: "v" });
     }
-    await cluster.run(3000); // the mark is written now and then
+    await cluster.run(3000); // the durable mark is written periodically
     node.crash();
     for (const [path, content] of early) {
       if (path.endsWith(".wal")) node.replaceFile(path, content);
@@ -135,7 +136,8 @@ Deno.test("a replica whose very creation was in the lost end of the log does not
     const again = created.findLast((line) => line.startsWith(`${there} 1/`))!;
     created.length = 0;
     node.crash();
-    // The log as it was before the replica left and another one came; the mark tells that it went on.
+    // Restore the WAL from before both moves. The durable mark reveals that later records are
+    // missing.
     for (const [path, content] of early) {
       if (path.endsWith(".wal")) node.replaceFile(path, content);
     }
@@ -166,7 +168,7 @@ Deno.test("a replica that comes back with an older log than it acknowledged is r
         cluster.replicas([old]).map(({ partition, replica }) => `${partition}/${replica.id}`),
       );
     await write(1);
-    // A copy of the directory, which is put back later.
+    // Back up the data directory in order to restore it later.
     const structures = cluster.join("structures");
     structures.retired = true;
     old.crash();

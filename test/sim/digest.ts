@@ -1,11 +1,13 @@
-// The hashes of simulated nodes. They have to tell inputs apart, not to withstand an attacker: mixing bytes does
-// that at a small part of the price of SHA-256.
+// Fast non-cryptographic stand-ins for SHA-256 and HMAC. Simulated nodes need only to distinguish
+// inputs, not to resist an attacker.
 
 import { NodeDigest } from "../../src/platform/deno/random.ts";
 
 const DIGEST_BYTES = 32;
 
-/** Mixes all parts into 128 bits, then draws the digest from them. The constants are MurmurHash3's. */
+/**
+ * Mixes `parts` into 128 bits of state and expands that to a digest. Uses MurmurHash3 constants.
+ */
 function mixed(parts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
   let a = 0x239b961b;
   let b = 0x2b3fe34d;
@@ -32,7 +34,9 @@ function mixed(parts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
   return digest;
 }
 
-/** SHA-1 stays real: clients of Redis compute it themselves. */
+/**
+ * Digest for simulated nodes. SHA-1 is not replaced, because Redis clients compute it themselves.
+ */
 export class SimDigest extends NodeDigest {
   override hmacSha256(key: Uint8Array, data: Uint8Array): Uint8Array<ArrayBuffer> {
     return mixed([key, data]);

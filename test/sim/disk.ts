@@ -1,6 +1,6 @@
-// A data directory in memory that keeps apart what was written from what was synced, so that a process
-// crash and a power cut can be told apart: bytes by 512-byte sector, sizes, and directory entries.
-// Deterministic: every choice comes from an injected Random, every delay from an injected scheduler.
+// In-memory disk with crash semantics. It tracks unsynced data (by 512-byte sector), file sizes and
+// directory entries, so a power cut can lose writes that a process crash keeps. All randomness and
+// delays are injected, which makes it deterministic.
 
 import { assert } from "../../src/base/assert.ts";
 import {
@@ -14,41 +14,43 @@ import {
 import { Mount, SimHandle } from "./disk_handles.ts";
 import { SimDirectory, SimFile } from "./disk_image.ts";
 
-/** Runs `callback` once, `delayMs` from now in the simulation's time. */
+/** Runs `callback` once after `delayMs` of simulated time. */
 export type Schedule = (delayMs: number, callback: () => void) => void;
 
 export interface SimDiskOptions {
-  /** Default: a microtask, whatever the delay. */
+  /** Scheduler for asynchronous calls. The default ignores the delay and uses a microtask. */
   readonly schedule?: Schedule;
-  /** Default: 0. Asked once per sync. */
+  /** Returns the latency of one sync. The default is 0. */
   readonly syncDelayMs?: () => number;
-  /** Bytes that files may take in whole pages; default: no bound to speak of. */
+  /** Disk capacity. Files are charged in full pages. The default is effectively unlimited. */
   readonly quotaBytes?: number;
 }
 
-/** What a disk call does, as a hook sees it before it happens. */
+/** A disk call, as passed to the `onCall` hook. */
 export interface DiskCall {
   readonly kind: "write" | "sync" | "sync-directory" | "create" | "rename" | "remove" | "truncate";
   readonly path: string;
 }
 
-/** No bound to speak of. */
+/** An effectively unlimited quota. */
 export const NO_QUOTA_BYTES = 2 ** 50;
 
 export class SimDisk implements Disk {
   #root: SimDirectory;
   readonly #schedule: Schedule;
   readonly #syncDelayMs: () => number;
-  /** Open handles of earlier incarnations are dead. */
+  /** Current process incarnation. Handles opened by earlier incarnations are invalid. */
   #incarnation = 0;
   #locked = false;
   quotaBytes: number;
   /**
-   * Looks at every call before it happens; returning a code makes the call fail with it. It may end the
-   * incarnation: the call then does not happen.
+   * Hook that runs before each mutating call. If it returns an error code, the call fails with that
+   * code. If it crashes the process, the call has no effect.
    */
   onCall: ((call: DiskCall) => DiskErrorCode | undefined) | undefined;
-  /** Asked for each write until it names an offset: there that one lands instead. */
+  /**
+   * Hook that runs on each write until it returns an offset. That write then lands at the offset.
+   */
   misdirectNextWrite:
     | ((path: string, offset: number, lengthBytes: number) => number | undefined)
     | undefined;
@@ -63,7 +65,9 @@ export class SimDisk implements Disk {
 
   // ------------------------------------------------------------------------------------------ faults
 
-  /** The process dies: open files and the lock go, everything written stays. */
+  /**
+   * Simulates a process crash: invalidates open files and releases the lock, but keeps all writes.
+   */
   crashProcess(): void {
     this.#incarnation++;
     this.#locked = false;
@@ -71,30 +75,30 @@ export class SimDisk implements Disk {
     this.misdirectNextWrite = undefined;
   }
 
-  /** The machine dies: of what was not synced, `random` decides what stays. */
+  /** Simulates a power cut. `random` decides which unsynced changes survive. */
   powerCut(random: Random): void {
     this.crashProcess();
     this.#root.powerCut(random);
   }
 
-  /** Flips the bits of `mask` in one stored byte, on the medium and in the cache. */
+  /** Flips the bits of `mask` in one byte, both on the medium and in the page cache. */
   rot(path: string, offset: number, mask: number): void {
     this.#file(path).rot(offset, mask);
   }
 
-  /** An independent disk with the same content, nothing of it unsynced. */
+  /** Returns an independent disk with the same content, all of it synced. */
   clone(options: SimDiskOptions = {}): SimDisk {
     return new SimDisk(options, this.#root.clone());
   }
 
-  /** Every file with its content, for comparisons. */
+  /** Returns the content of every file, by path. */
   dump(): Map<string, Uint8Array> {
     const files = new Map<string, Uint8Array>();
     this.#root.walk("", (path, file) => files.set(path, file.content()));
     return files;
   }
 
-  /** The disk as the process that runs now has it: dead when the incarnation ends. */
+  /** Returns a view of the disk that fails once the current incarnation has crashed. */
   mount(): Disk {
     return new Mount(this, this.#incarnation);
   }
@@ -192,7 +196,7 @@ export class SimDisk implements Disk {
 
   // ----------------------------------------------------------------------------- for the file handles
 
-  /** Runs `action` after `delayMs`, unless the incarnation has ended by then. */
+  /** Runs `action` after `delayMs`, unless the incarnation has crashed by then. */
   complete<T>(delayMs: number, action: () => T): Promise<T> {
     const incarnation = this.#incarnation;
     return new Promise((resolve, reject) => {
@@ -223,7 +227,7 @@ export class SimDisk implements Disk {
 
   write(path: string, file: SimFile, bytes: Uint8Array, offset: number): void {
     this.#hook("write", path);
-    // A handle keeps the path it was opened with; the file may have another name by now.
+    // The file may have been renamed since the handle was opened.
     const misdirected = this.misdirectNextWrite?.(
       this.#pathOf(file) ?? path,
       offset,
@@ -253,7 +257,7 @@ export class SimDisk implements Disk {
     if (code !== undefined) throw new DiskError(code, `Cannot ${kind} ${path}: injected ${code}`);
   }
 
-  /** As `#hook`, for syncs, which report when they end. */
+  /** Counts a sync and runs the hook for it. Called when the sync completes. */
   syncHook(path: string): void {
     this.syncCount++;
     this.#hook("sync", path);

@@ -1,11 +1,11 @@
-// What a process has of a simulated disk: the mounted directory and open files. Every call of a process that
-// has died fails, whatever code still makes it.
+// A process's handles to a simulated disk: the mounted directory and open files. Calls on them fail
+// once the process has died.
 
 import type { Disk, DiskFile, OpenOptions } from "../../src/platform/ports.ts";
 import type { SimDisk } from "./disk.ts";
 import type { SimFile, SyncRound } from "./disk_image.ts";
 
-/** One incarnation's disk: every call of a dead process fails, whatever code still makes it. */
+/** One incarnation's view of the disk. */
 export class Mount implements Disk {
   readonly #disk: SimDisk;
   readonly #incarnation: number;
@@ -107,7 +107,8 @@ export class SimHandle implements DiskFile {
     try {
       this.#disk.syncHook(this.path);
     } catch (error) {
-      // A sync that was cut short by its process's death has not failed: a later one may cover it.
+      // A sync interrupted by a process crash has not failed. A later sync can still cover its
+      // writes.
       if (this.#disk.isAlive(this.#incarnation)) this.#file.endSync(round, false);
       throw error;
     }
@@ -125,6 +126,6 @@ export class SimHandle implements DiskFile {
   }
 
   close(): void {
-    // Nothing to give back; a closed file that is used again is a caller's bug that sync tests find.
+    // There is nothing to release. Use after close is not detected here.
   }
 }

@@ -1,5 +1,5 @@
-// What a simulated disk holds: files in pages with their unsynced past, folders with their unsynced
-// entries. A page that was never written to, or only with zeros, takes no memory.
+// Contents of a simulated disk: paged files with undo records for unsynced writes, and directories
+// with lists of unsynced entries. Pages that were never written, or only with zeros, use no memory.
 
 import { Buffer } from "node:buffer";
 import type { Random } from "../../src/platform/ports.ts";
@@ -10,13 +10,13 @@ const ZERO_PAGE = new Uint8Array(PAGE_BYTES);
 
 type Page = Uint8Array | undefined;
 
-/** What pages held before the writes since some sync, and the size then. */
+/** Page contents and file size before a run of unsynced writes. */
 interface Undo {
   readonly pages: Map<number, Page>;
   sizeBytes: number;
 }
 
-/** A sync under way. */
+/** A sync in progress. */
 export interface SyncRound {
   readonly undo: Undo;
 }
@@ -25,8 +25,8 @@ export class SimFile {
   #pages = new Map<number, Page>();
   sizeBytes = 0;
   /**
-   * Newest last; each is what was there before a stretch of unsynced writes. The last one collects; the
-   * others belong to syncs under way or to syncs that failed, whose writes may never reach the medium.
+   * Undo records, oldest first. The last one collects new writes. The others belong to syncs that
+   * are in progress or have failed, whose writes may never reach the medium.
    */
   #undos: Undo[] = [{ pages: new Map(), sizeBytes: 0 }];
   readonly #failed = new Set<Undo>();
@@ -35,7 +35,7 @@ export class SimFile {
     return Math.ceil(this.sizeBytes / PAGE_BYTES) * PAGE_BYTES;
   }
 
-  /** Further space a write up to `end` takes. */
+  /** Returns the additional space needed by a write that ends at `end`. */
   growthBytes(end: number): number {
     return Math.max(0, Math.ceil(end / PAGE_BYTES) * PAGE_BYTES - this.allocatedBytes);
   }
@@ -94,20 +94,23 @@ export class SimFile {
     this.#pages.set(number, page);
   }
 
-  /** Pages are never changed in place, so the past may share them. */
+  /** Saves a page in the current undo record. Pages are immutable, so no copy is needed. */
   #dirty(number: number): void {
     const { pages } = this.#undos[this.#undos.length - 1];
     if (!pages.has(number)) pages.set(number, this.#pages.get(number));
   }
 
-  /** Covers what was written up to now. */
+  /** Starts a sync that covers all writes so far. */
   beginSync(): SyncRound {
     const undo = this.#undos[this.#undos.length - 1];
     this.#undos.push({ pages: new Map(), sizeBytes: this.sizeBytes });
     return { undo };
   }
 
-  /** Of a failed sync the writes stay unsynced for ever: a later sync does not bring them back. */
+  /**
+   * Finishes a sync. As with fsync on Linux, later syncs do not persist the writes of a failed
+   * sync.
+   */
   endSync({ undo }: SyncRound, success: boolean): void {
     if (!success) {
       this.#failed.add(undo);
@@ -115,8 +118,8 @@ export class SimFile {
     }
     const done = this.#undos.indexOf(undo);
     if (done === -1) return;
-    // A sync covers everything before it, but of what an earlier sync failed on only what has been
-    // written anew.
+    // A sync covers all earlier writes, but covers pages from a failed sync only if they were
+    // rewritten since.
     const covered = this.#undos.slice(0, done + 1);
     const failed = covered.filter((earlier) => this.#failed.has(earlier));
     for (const earlier of failed) {
@@ -130,7 +133,7 @@ export class SimFile {
     this.#undos = [...failed, ...this.#undos.slice(done + 1)];
   }
 
-  /** Each sector of an unsynced page falls back to one of its earlier contents, or stays. */
+  /** Randomly keeps each sector of an unsynced page or reverts it to an earlier version. */
   powerCut(random: Random): void {
     let { sizeBytes } = this;
     for (const undo of this.#undos.toReversed()) {
@@ -153,7 +156,7 @@ export class SimFile {
     this.#settle();
   }
 
-  /** Everything as it is now is on the medium. */
+  /** Marks the current content as durable. */
   #settle(): void {
     this.#undos = [{ pages: new Map(), sizeBytes: this.sizeBytes }];
     this.#failed.clear();
@@ -174,11 +177,11 @@ function isZero(bytes: Uint8Array): boolean {
 
 type Node = SimDirectory | SimFile;
 
-/** One change of a folder that no directory sync has covered. */
+/** A directory change that has not been synced. */
 interface EntryChange {
   readonly name: string;
   readonly node: Node | undefined;
-  /** The other half of a rename: both halves persist or neither. */
+  /** ID shared by the two halves of a rename, which persist atomically. 0 for other changes. */
   readonly renameId: number;
 }
 
@@ -197,7 +200,7 @@ export class SimDirectory {
     return [...this.#entries.keys()];
   }
 
-  /** Sets or, with undefined, removes an entry. */
+  /** Sets an entry, or removes it if `node` is undefined. */
   set(name: string, node: Node | undefined, renameId = 0): void {
     setEntry(this.#entries, name, node);
     this.#changes.push({ name, node, renameId });
@@ -220,7 +223,10 @@ export class SimDirectory {
     }
   }
 
-  /** Of the unsynced changes a prefix persists, or any subset, as file systems differ. */
+  /**
+   * Keeps either a random prefix or a random subset of the unsynced changes, as file systems
+   * differ.
+   */
   powerCut(random: Random): void {
     const inOrder = random.int(2) === 0;
     const prefix = random.int(this.#changes.length + 1);

@@ -1,3 +1,5 @@
+// Tests the simulated disk's crash, sync, quota and corruption semantics.
+
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { DiskError } from "../../src/platform/ports.ts";
 import { SimDisk } from "./disk.ts";
@@ -5,7 +7,7 @@ import { SeededRandom } from "./random.ts";
 
 const ones = (length: number) => new Uint8Array(length).fill(1);
 
-/** Outcomes of `body` over many seeds. */
+/** Returns the distinct results of `body` over many seeds. */
 function outcomes(body: (random: SeededRandom) => string, count = 200): Set<string> {
   const seen = new Set<string>();
   for (let seed = 0; seed < count; seed++) seen.add(body(new SeededRandom(seed)));
@@ -27,7 +29,7 @@ Deno.test("SimDisk.powerCut() keeps synced bytes and tears unsynced ones by sect
     }
     return Array.from({ length: content.length / 512 }, (_, i) => content[i * 512]).join("");
   });
-  // First sector synced; second old or new; third there or not, written or zero.
+  // Sector 1 is synced. Sector 2 is old or new. Sector 3 is missing, zeroed or written.
   assertEquals([...seen].sort(), ["11", "110", "112", "12", "120", "122"]);
 });
 

@@ -1,4 +1,4 @@
-// What a node is asked before it knows the cluster's map: it can't tell yet which keys belong together.
+// Tests requests that reach a node before it has the cluster map and can map keys to partitions.
 
 import { assert, assertEquals } from "@std/assert";
 import { TestClient } from "../redis/client.ts";
@@ -9,11 +9,11 @@ import type { SimNode } from "./sim_node.ts";
 
 const SEEDS = 6;
 const COUNTERS = 8;
-/** Enough that some commands come in the moment in which the map does. */
+/** Enough clients that some commands arrive at the same time as the map. */
 const CLIENTS = 48;
 const ROUNDS = 50;
 
-/** Restarts a node, and comes back as soon as its doors are open. */
+/** Restarts a node and returns as soon as it is listening. */
 async function restarted(cluster: IdleCluster): Promise<SimNode> {
   const [node] = cluster.nodes;
   node.crash();

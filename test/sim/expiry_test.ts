@@ -1,5 +1,6 @@
-// Expiry under wall clocks that are a day off (RULES 18, 19): before, while and after the odd node leads,
-// nothing expires early, nothing is frozen, and what is due is gone within 200 ms.
+// Tests key expiry when one node's wall clock is off by a day. Before, while and after that node
+// leads, keys must not expire early and must disappear within 200 ms of their deadline (invariants:
+// partition-time, logical-expiry).
 
 import { assert, assertEquals } from "@std/assert";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
@@ -7,11 +8,11 @@ import type { SimNode } from "./sim_node.ts";
 
 const DAY_MS = 24 * 3600 * 1000;
 const PARTITION = 1;
-/** Visible within it while a leader is in place. */
+/** Maximum time until an expiry becomes visible, given a stable leader. */
 const VISIBLE_MS = 200;
-/** What it takes to have an entry on the disks of most, at most. */
+/** Upper bound on the time to commit an entry. */
 const COMMIT_MS = 10;
-/** What the requests of a look may take in simulated time. */
+/** Simulated time allowed for the reads of one check. */
 const SLACK_MS = 40;
 
 class Keys {
@@ -21,7 +22,7 @@ class Keys {
     this.#cluster = cluster;
   }
 
-  /** Puts a key; returns when it was decided, in simulated ms. */
+  /** Puts a key and returns the simulated time of the acknowledgement. */
   async put(node: SimNode, key: string, ttlMs: number): Promise<number> {
     const path = `/key/${key}?ttl=${ttlMs / 1000}`;
     const response = await this.#cluster.fetch(node, path, { method: "PUT", body: "v" });
@@ -35,7 +36,7 @@ class Keys {
     return status === 200;
   }
 
-  /** A key put now lives its time and no longer, whichever node is asked. */
+  /** Puts a key and asserts that every node serves it for its TTL and no longer. */
   async livesItsTime(key: string, ttlMs: number): Promise<void> {
     const { nodes, scheduler } = this.#cluster;
     const putMs = await this.put(nodes[0], key, ttlMs);
@@ -112,7 +113,7 @@ for (const offsetMs of [DAY_MS, -DAY_MS]) {
   });
 }
 
-/** The body of an answer, as text. */
+/** Fetches `path` and returns the response body. */
 async function textOf(cluster: IdleCluster, node: SimNode, path: string): Promise<string> {
   const response = await cluster.fetch(node, path);
   let text: string | undefined;
@@ -132,7 +133,7 @@ Deno.test("the time left that is shown passes in a partition where nothing is wr
           const text = await textOf(cluster, node, path);
           const ttlMs = Number(/"ttlMs":(\d+)/.exec(text)?.[1]);
           const leftMs = putMs + 20_000 - cluster.scheduler.nowMs;
-          // A follower notes an entry's time at its next tick.
+          // A follower observes an entry's timestamp only at its next tick.
           assert(Math.abs(ttlMs - leftMs) < 100, `${node.name} ${path}: ${ttlMs}, not ${leftMs}`);
         }
       }
@@ -145,7 +146,7 @@ Deno.test("keys keep what a leader's slow disk cost at its election", async () =
     const keys = new Keys(cluster);
     const slow = cluster.nodes.find((node) => node !== leaderOf(cluster))!;
     const other = cluster.nodes.find((node) => node !== slow)!;
-    // The others' votes are there long before its own is durable.
+    // The other votes arrive long before the candidate's own vote is durable.
     slow.slowSyncs(400, 1000);
     await handOver(cluster, slow);
     await cluster.run(1000);

@@ -1,9 +1,9 @@
-// A member on the other side of the world: the others say so once, and do not suspect it again and again.
+// Tests the failure detector with a high-latency member.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { withIdleCluster } from "./idle_cluster.ts";
 
-/** One way: by satellite, and near the longest at which nodes link. */
+/** One-way delays: a satellite link, and close to the highest at which nodes can still connect. */
 const AWAY_MS = 300;
 const FARTHER_MS = 450;
 
@@ -26,7 +26,7 @@ Deno.test("a far member is warned of once, and never suspected", async () => {
       return far.life?.running?.node.api.ready().ready ?? false;
     });
     moveAway(FARTHER_MS);
-    // Until a link stands nobody hears of it, and its distance is the least of the last seconds.
+    // Let the links connect and the latency estimate, a minimum over recent seconds, catch up.
     await cluster.run(15_000);
     const { length } = lines;
     await cluster.run(60_000);

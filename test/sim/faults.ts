@@ -1,12 +1,12 @@
-// Every fault that a run may meet, as plain JSON, and how its numbers are drawn. What a fault does is
-// injector.ts's business. Only what the product promises to survive belongs here.
+// Defines the simulator's faults as JSON values and generates their random parameters.
+// `injector.ts` applies them. Only faults that Pontoon guarantees to survive belong here.
 
 import type { SeededRandom } from "./random.ts";
 
-/** A node by its number, or the one that leads a partition when the fault happens. */
+/** A node index, or the leader of a partition at the time of the fault. */
 export type Target = number | { readonly leaderOf: number };
 
-/** Nodes are counted from 0; whatever has a duration ends by itself. */
+/** A scheduled fault. Node indexes start at 0. A fault with a duration heals automatically. */
 export type Fault =
   & { readonly atMs: number }
   & (
@@ -15,28 +15,28 @@ export type Fault =
       readonly kind: "power-cut";
       readonly node: Target;
       readonly downMs: number;
-      /** Peers see no reset. */
+      /** Whether peers get no connection reset. */
       readonly silent: boolean;
     }
     | { readonly kind: "crash-all"; readonly power: boolean; readonly downMs: number }
     | { readonly kind: "stop"; readonly node: Target; readonly downMs: number }
     | { readonly kind: "pause"; readonly node: Target; readonly durationMs: number }
     | { readonly kind: "partition"; readonly left: readonly number[]; readonly durationMs: number }
-    /** One node loses what it sends, what it receives, or both. */
+    /** Drops one node's outbound packets, inbound packets, or both. */
     | {
       readonly kind: "isolate";
       readonly node: Target;
       readonly lost: "sent" | "received" | "both";
       readonly durationMs: number;
     }
-    /** Two halves that see each other through one node only. */
+    /** Splits the cluster into two halves that are connected only through one node. */
     | {
       readonly kind: "bridge";
       readonly node: number;
       readonly left: readonly number[];
       readonly durationMs: number;
     }
-    /** Each node sees its two neighbours only. */
+    /** Lets each node reach only its two neighbours. */
     | { readonly kind: "ring"; readonly durationMs: number }
     | {
       readonly kind: "one-way";
@@ -50,7 +50,7 @@ export type Fault =
       readonly to: number;
       readonly durationMs: number;
     }
-    /** Everything on one link takes longer, so that messages of different links change order. */
+    /** Delays one link, which reorders its messages relative to other links. */
     | {
       readonly kind: "slow-link";
       readonly from: number;
@@ -65,7 +65,7 @@ export type Fault =
       readonly durationMs: number;
     }
     | { readonly kind: "reset"; readonly from: number; readonly to: number }
-    /** Raft frames of this or earlier connections come again, late. */
+    /** Redelivers old Raft frames from the current or earlier connections. */
     | {
       readonly kind: "late-frames";
       readonly from: Target;
@@ -84,9 +84,9 @@ export type Fault =
       readonly kind: "sync-failure";
       readonly node: Target;
       readonly downMs: number;
-      /** The machine goes down with the process, so that what the sync lost is lost. */
+      /** Whether the machine also loses power, so that the unsynced writes can be lost. */
       readonly power: boolean;
-      /** Only of a segment that nothing is in yet, and for want of room: no process has to end for it. */
+      /** Whether to fail only the sync of an empty segment, with `no-space`, which is not fatal. */
       readonly unused?: boolean;
     }
     | {
@@ -97,50 +97,57 @@ export type Fault =
     }
     | { readonly kind: "snapshot"; readonly node: Target }
     | { readonly kind: "transfer"; readonly to: number }
-    /** The data directory is lost. */
+    /** Erases the data directory. */
     | { readonly kind: "wipe"; readonly node: number; readonly downMs: number }
-    /** The same, as an operator's script does it: as soon as all nodes are ready and this one may be stopped. */
+    /**
+     * Erases the data directory as an operator would: once all nodes are ready and it is safe to
+     * stop.
+     */
     | { readonly kind: "replace"; readonly node: number; readonly downMs: number }
-    /** Bits of what had been synced flip while the machine is down: the log's before its durable mark. */
+    /**
+     * Flips synced bits while the node is down. In the WAL, only bits before the durable mark flip.
+     */
     | {
       readonly kind: "rot";
       readonly node: number;
       readonly file: "log" | "snapshot";
       readonly power: boolean;
       readonly downMs: number;
-      /** Where in what may rot, 0 to 1, for each flipped bit. */
+      /** Relative position (0 to 1) of each flipped bit within the eligible data. */
       readonly places: readonly number[];
     }
-    /** A write of the log lands elsewhere; later, when the mark has passed it, the process crashes. */
+    /**
+     * Misdirects a WAL write, then crashes the process once the durable mark has passed the write.
+     */
     | {
       readonly kind: "misdirect";
       readonly node: number;
-      /** Where it lands, 0 to 1 of the segment. */
+      /** Relative position (0 to 1) in the segment at which the write lands. */
       readonly place: number;
       readonly downMs: number;
     }
-    /** A further node starts and joins. */
+    /** Starts a spare node, which joins the cluster. */
     | { readonly kind: "join"; readonly node: number }
-    /** A member is told to leave. */
+    /** Removes a member. */
     | { readonly kind: "remove"; readonly node: number }
-    /** A partition's replica is moved: one of those it has, to one of the nodes that have none. */
+    /** Moves one replica of a partition to a node that has none. */
     | {
       readonly kind: "move";
       readonly partition: number;
       readonly leaving: number;
       readonly arriving: number;
-      /** So long after, the very same order is given again. */
+      /** Delay after which the same move is requested again. */
       readonly againMs?: number;
     }
-    /** A node that began as the first release's program comes back as this one. */
+    /** Restarts a node that was emulating the first release as the current version. */
     | { readonly kind: "upgrade"; readonly node: number; readonly downMs: number }
-    /** A member is emptied, and taken back later. */
+    /** Drains a member and reactivates it later. */
     | { readonly kind: "drain"; readonly node: number; readonly durationMs: number }
   );
 
 export type FaultKind = Fault["kind"];
 
-/** Drawn again and again. */
+/** Fault kinds that may occur any number of times in a run. */
 export const REPEATED_KINDS = [
   "crash",
   "power-cut",
@@ -166,7 +173,7 @@ export const REPEATED_KINDS = [
   "transfer",
 ] as const satisfies readonly FaultKind[];
 
-/** Each takes a copy of the data for good, so that one of them a run is all a quorum of three bears. */
+/** Fault kinds that destroy a node's replicas. Three replicas tolerate only one of them per run. */
 export const LOSING_KINDS = [
   "wipe",
   "rot",
@@ -174,7 +181,7 @@ export const LOSING_KINDS = [
   "remove",
 ] as const satisfies readonly FaultKind[];
 
-/** What operators do to the members. */
+/** Fault kinds that model admin operations. */
 export const OPERATOR_KINDS = ["move", "drain"] as const satisfies readonly FaultKind[];
 
 export const FAULT_KINDS: readonly FaultKind[] = [
@@ -184,15 +191,15 @@ export const FAULT_KINDS: readonly FaultKind[] = [
   "join",
 ];
 
-/** What faults are drawn for. */
+/** The cluster shape for which faults are generated. */
 export interface FaultScene {
   readonly nodes: number;
   readonly partitions: number;
-  /** Whose wall clock may be wrong: one node a run, see docs/internals/testing.md. */
+  /** The only node whose wall clock may jump in this run. See `docs/internals/testing.md`. */
   readonly skewed: number;
 }
 
-/** Draws one fault of a kind that may be repeated. */
+/** Generates a random fault of a repeatable kind. */
 export function drawFault(
   random: SeededRandom,
   kind: typeof REPEATED_KINDS[number],
@@ -262,7 +269,7 @@ export function drawFault(
   }
 }
 
-/** Draws a fault that costs `node` its copy of the data. */
+/** Generates a random fault that destroys the replicas on `node`. */
 export function drawLosingFault(
   random: SeededRandom,
   kind: typeof LOSING_KINDS[number],
@@ -285,7 +292,7 @@ export function drawLosingFault(
   }
 }
 
-/** Draws what an operator does. */
+/** Generates a random admin operation. */
 export function drawOperatorFault(
   random: SeededRandom,
   kind: typeof OPERATOR_KINDS[number],
@@ -294,7 +301,7 @@ export function drawOperatorFault(
 ): Fault {
   switch (kind) {
     case "move": {
-      // The meta group moves, too.
+      // The range includes the meta group.
       const partition = random.int(partitions + 1);
       const order = { partition, leaving: random.int(3), arriving: random.int(nodes) };
       const again = random.chance(0.4) ? { againMs: 20 + random.int(400) } : {};

@@ -1,20 +1,20 @@
-// Which nodes lead while disks are full: none without room as long as one has some, and none is asked again and
-// again to take what he will give away.
+// Tests leader placement when disks are full. A node without free space must not lead while another
+// node has space, and leadership must not bounce between nodes.
 
 import { assert, assertEquals } from "@std/assert";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
 
 const MiB = 1024 * 1024;
-/** Less than a node needs to take writes. */
+/** Less free space than a node needs to accept writes. */
 const SHORT_BYTES = 200 * MiB;
-/** Several rounds of handing over, and of evening leaders out. */
+/** Long enough for several rounds of leadership transfer and leader balancing. */
 const LONG_MS = 60_000;
 
 function elections({ nodes }: IdleCluster): number {
   return nodes.reduce((sum, { life }) => sum + life!.running!.node.meters.electionsWon, 0);
 }
 
-/** No leader is elected for a long time. */
+/** Asserts that no election takes place for `LONG_MS`. */
 async function assertCalm(cluster: IdleCluster, when: string): Promise<void> {
   const before = elections(cluster);
   await cluster.scheduler.runFor(LONG_MS);
@@ -29,7 +29,7 @@ function leads(cluster: IdleCluster, expected: Record<string, number>): Promise<
   );
 }
 
-/** One key in each of many slots, through each node in turn. */
+/** Requests 30 keys through the nodes in turn and returns the distinct statuses. */
 async function statuses(cluster: IdleCluster, method: "PUT" | "GET"): Promise<number[]> {
   const found = new Set<number>();
   for (let i = 0; i < 30; i++) {

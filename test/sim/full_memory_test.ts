@@ -1,16 +1,19 @@
-// A cluster whose memory is full: what would take more of it is refused, all else goes on, and there is an end to it.
+// Tests the memory limit. A full cluster rejects writes that need more memory, serves all other
+// requests, and recovers when memory is freed.
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
 
 const MiB = 1024 * 1024;
-/** Five of them fill a page. */
+/** A value sized so that five fill a page. */
 const VALUE = new Uint8Array(200 * 1024).fill(7);
-/** More than a partition's watch history holds, which names the latest values. */
+/**
+ * Memory limit. It exceeds the size of a partition's watch history, which references recent values.
+ */
 const MEMORY_MAX_BYTES = 32 * MiB;
 
-/** Status and problem code of a request through one node. */
+/** Sends a request and returns its status, followed by the error code and outcome if it failed. */
 async function ask(
   cluster: IdleCluster,
   node: number,
@@ -29,7 +32,7 @@ async function ask(
   return `${response.status} ${code}`;
 }
 
-/** Puts new keys until one is refused; returns how many were taken. */
+/** Puts new keys until a put is rejected. Returns the number accepted. */
 async function fill(cluster: IdleCluster, prefix: string): Promise<number> {
   for (let i = 0; i < 1000; i++) {
     const answer = await ask(cluster, i % 3, "PUT", `/key/${prefix}${i}`, VALUE);
@@ -53,7 +56,7 @@ Deno.test("a cluster whose memory is full refuses what stores values, and takes 
     for (const node of [0, 1, 2]) {
       const { isFull, fill, maxBytes } = apis[node].figures().memory;
       assert(isFull && fill >= 0.95 && maxBytes === MEMORY_MAX_BYTES);
-      // Through the leader and through the others alike.
+      // The leader and the followers must respond the same way.
       assertEquals(await ask(cluster, node, "PUT", "/key/b", "v"), "503 memory-full none");
       assertEquals(await ask(cluster, node, "GET", "/key/a0"), "200");
     }
@@ -85,7 +88,7 @@ Deno.test("a follower with less memory than its leader is not filled beyond it, 
   await withIdleCluster(options, async (cluster) => {
     const apis = cluster.nodes.map(({ life }) => life!.running!.node.api);
     const [small] = apis.slice(2);
-    // The first release does not know what nodes tell each other.
+    // Nodes exchange memory reports only above the first feature level.
     const { topology } = cluster.nodes[2].life!.running!.node;
     await cluster.until("the level is raised", 10_000, () => topology.map.level > Level.First);
     await cluster.fetch(cluster.nodes[0], "/cluster/transfer", {
@@ -95,10 +98,10 @@ Deno.test("a follower with less memory than its leader is not filled beyond it, 
     });
     const count = await fill(cluster, "a");
     const { isFull, fill: share } = small.figures().memory;
-    // It tells within a tick, in which so small a memory takes much.
+    // The report can take a tick, during which such a small limit is overshot noticeably.
     assert(isFull && share < 1.25, `${share} of its memory, ${count} values`);
     assertEquals(apis.map((api) => api.figures().memory.isFull), [false, false, true]);
-    // As much as it may have taken beyond its bound, and more than a full node gives back before it takes values again.
+    // Delete enough to cover the overshoot plus the margin that a full node must free.
     for (let i = 0; i < 48; i++) assertEquals(await ask(cluster, 0, "DELETE", `/key/a${i}`), "200");
     await cluster.until("there is room", 10_000, () => !small.figures().memory.isFull);
     await cluster.run(3000);
@@ -110,7 +113,7 @@ Deno.test("overwriting a few keys for ever fills no memory: the watch history ma
   const options = { nodes: 3, partitions: 4, memoryMaxBytes: MEMORY_MAX_BYTES };
   await withIdleCluster(options, async (cluster) => {
     const apis = cluster.nodes.map(({ life }) => life!.running!.node.api);
-    // Three times what the limit holds. The history of four partitions alone may take twice as much.
+    // Write three times the limit. Untrimmed, the four watch histories could use twice the limit.
     for (let i = 0; i < 500; i++) {
       const answer = await ask(cluster, i % 3, "PUT", `/key/k${i % 8}`, VALUE);
       assertEquals(answer, i < 8 ? "201" : "200", `write ${i}`);

@@ -1,12 +1,12 @@
-// Transactions of simulated clients that must fail whole: they write what no read may ever show, and then count up a
-// text.
-// They are of no history, whatever their outcome.
+// Atomicity workload: transactions that write values no read may ever return, then fail by
+// incrementing a non-numeric string. They are never recorded in the history, so the checker rejects
+// any read that sees their writes.
 
 import type { HttpCall } from "./http_client.ts";
 import type { SeededRandom } from "./random.ts";
 import type { Answer } from "./workload.ts";
 
-/** Fails at its last step. */
+/** Returns a transaction that fails at its last operation. */
 export function futileCall(keys: readonly string[], random: SeededRandom): HttpCall {
   const written = random.pick(keys);
   const body = JSON.stringify({
@@ -22,7 +22,7 @@ export function futileCall(keys: readonly string[], random: SeededRandom): HttpC
   return { method: "POST", path: "/txn", headers, body };
 }
 
-/** What is wrong with the answer; undefined if nothing is. */
+/** Describes the violation if the response is not the expected failure, or returns undefined. */
 export function flawOfFutile({ status, body }: Answer): string | undefined {
   if (status === 409 && /"code":"(?:not-a-number|feature-level)"/.test(body)) return undefined;
   return `a transaction that must fail was answered ${status}: ${body}`;

@@ -15,7 +15,7 @@ const TRIM_PAUSE_MS_MAX = 200;
 const PATIENCE_MS = 3000;
 const OPTIONS: RequestOptions = { forward: "forward", timeoutMs: 1500 };
 
-/** The run ended before the request was decided. */
+/** Thrown when the run ends before a request gets a definite result. */
 class Stopped extends Error {}
 
 export class Guarders {
@@ -52,7 +52,7 @@ export class Guarders {
     return new Promise((resolve) => this.#host.scheduler.schedule(delayMs, resolve));
   }
 
-  /** Increments several counters together, so that a partial or an unreported commit shows. */
+  /** Increments several counters in one transaction to expose partial or unreported commits. */
   async #live(id: number): Promise<void> {
     const random = this.#random;
     const counters = Array.from({ length: COUNTERS }, (_, i) => `guarded${id}-${i}`);
@@ -67,7 +67,7 @@ export class Guarders {
       if (fails) then.push({ ...increment(random.pick(counters)), max: 0n } as TxnOperation);
       const { result } = await this.#transact(compares, then);
       const isFalse = result.kind === "txn" && !result.succeeded;
-      // An absent key counts as touched where the history is too short to tell.
+      // An absent key is treated as modified if the history is too short to prove otherwise.
       const mustBeFalse = guard === "touched" || guard === "false";
       let isRight = isFalse ? guard !== "holds" : !mustBeFalse;
       if (!isFalse && fails) isRight &&= result.kind === "txn-failed";
@@ -101,7 +101,7 @@ export class Guarders {
     return answer;
   }
 
-  /** Calls random nodes until one of them decides the request. */
+  /** Calls random nodes until one returns a definite result. */
   async #retry<Answer extends { readonly ok: true }>(
     call: (service: NodeService) => Promise<Answer | Failure>,
   ): Promise<Answer> {
@@ -123,7 +123,7 @@ export class Guarders {
     throw new Stopped();
   }
 
-  /** Has leaders drop their partitions' histories, as they do when memory is short. */
+  /** Makes leaders drop their watch histories, as they do under memory pressure. */
   async #dropHistories(): Promise<void> {
     const command = { kind: "trimHistory", sizeBytes: 0, limit: 1000 } as const;
     while (!this.#isStopped) {

@@ -1,4 +1,5 @@
-// What a lock costs when it goes from client to client, in simulated time: the commit that releases it, and little else.
+// Tests the latency of a lock handover in simulated time. It should cost little more than the
+// commit that releases the lock.
 
 import { assert } from "@std/assert";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
@@ -7,7 +8,10 @@ import type { SimNode } from "./sim_node.ts";
 const CLIENTS = 5;
 const PUTS = 300;
 const HANDOVERS = 300;
-/** A release and the request after it share entries with other clients' requests, and wait for them at times. */
+/**
+ * Maximum handover latency, in puts. It exceeds 1 because a release can wait for a batch of other
+ * clients' requests.
+ */
 const PUTS_MAX = 1.5;
 
 function leaderOf(cluster: IdleCluster): SimNode {

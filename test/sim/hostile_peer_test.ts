@@ -1,5 +1,5 @@
-// A peer that holds the secret and forwards what is no command: it must not get into the log, where it would end
-// every node that applies it, again at each start.
+// Tests that malformed writes forwarded by an authenticated peer never enter the log, where they
+// would crash every node that applies them, on every restart.
 
 import { assertEquals } from "@std/assert";
 import { encodeRequest, RequestKind } from "../../src/node/forward.ts";

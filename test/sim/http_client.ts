@@ -1,5 +1,6 @@
-// One HTTP request of a simulated client to one node: delays, refusals, answers that never come, connections
-// that die with their node. Owns what an attempt proves; judges nothing else.
+// Simulated HTTP client for one attempt against one node. It models delays, refused connections,
+// timeouts, disconnects and node crashes, and classifies each attempt as decided, not applied or
+// unknown.
 
 import type { Incarnation, Scheduler } from "./clock.ts";
 import type { SeededRandom } from "./random.ts";
@@ -7,18 +8,18 @@ import type { SimNode } from "./sim_node.ts";
 import type { Answer } from "./workload.ts";
 
 const PATIENCE_MS = 3000;
-/** A client that hangs up does so within this time: before its answer, or while that is made. */
+/** Maximum delay before a client disconnects, so that it does so before or during the response. */
 const HANG_UP_MS_MAX = 20;
-/** One that would do so later than this part of it stays instead, and reads nothing more. */
+/** Fraction of impatient clients that disconnect. The rest stay connected but stop reading. */
 const LEAVES_SHARE = 0.7;
 
-/** A client that does not wait for the end of its answer. */
+/** State of a client that abandons its response. */
 interface Leaving {
   readonly connection: AbortController;
   hasStopped: boolean;
 }
 
-/** How one attempt ended. `none`: surely without effect. */
+/** Result of one attempt. `none` means that it definitely had no effect. */
 export type Attempt =
   | { readonly kind: "decided"; readonly answer: Answer }
   | { readonly kind: "none"; readonly reason: string; readonly body?: string }
@@ -35,7 +36,7 @@ export interface HttpCall {
 export class HttpClient {
   readonly #scheduler: Scheduler;
   readonly #random: SeededRandom;
-  /** Of its own, so that calls without hang-ups stay what they were. */
+  /** Separate random stream, so that disconnects do not change runs that have none. */
   readonly #hangUps: SeededRandom;
   #hangUpChance: number;
 
@@ -46,7 +47,7 @@ export class HttpClient {
     this.#hangUpChance = hangUpChance;
   }
 
-  /** From now on it hears each answer out. */
+  /** Stops abandoning responses. */
   stay(): void {
     this.#hangUpChance = 0;
   }
@@ -59,7 +60,7 @@ export class HttpClient {
     return 0.1 + this.#random.float();
   }
 
-  /** Sends a request and awaits the whole answer. Never rejects. */
+  /** Sends a request and waits for the complete response. Never rejects. */
   send(node: SimNode, call: HttpCall): Promise<Attempt> {
     const scheduler = this.#scheduler;
     const leaving: Leaving | undefined = this.#hangUps.chance(this.#hangUpChance)
@@ -79,7 +80,7 @@ export class HttpClient {
       scheduler.schedule(this.#delayMs(), () => {
         const life = node.life;
         const handler = life?.handler;
-        // Refused: nothing listens, so nothing was received.
+        // Nothing is listening, so the request was not received.
         if (life === undefined || handler === undefined) {
           return settle({ kind: "none", reason: "refused" });
         }
@@ -103,7 +104,7 @@ export class HttpClient {
     });
   }
 
-  /** Opens a stream; undefined if there is no answer. Never rejects. */
+  /** Opens a streaming response. Returns undefined if the node does not respond. Never rejects. */
   open(node: SimNode, call: HttpCall): Promise<EventStream | undefined> {
     const request = requestOf(call);
     const life = node.life;
@@ -112,7 +113,7 @@ export class HttpClient {
     return new Promise((resolve) => {
       let isAwaited = true;
       const settle = (stream: EventStream | undefined) => {
-        // An answer that comes too late is dropped.
+        // Drop a response that arrives after the timeout.
         if (!isAwaited) return stream?.close();
         isAwaited = false;
         patience.cancel();
@@ -128,23 +129,25 @@ export class HttpClient {
     });
   }
 
-  /** How long the next bytes take, and which part of them is one piece. */
+  /** Waits for one network delay, then returns the fraction of the pending bytes to deliver. */
   async #travel(): Promise<number> {
     await this.pause(this.#delayMs());
     return this.#random.chance(0.5) ? 1 : this.#random.float();
   }
 }
 
-/** A body that comes in pieces, until it ends, its node dies or the client goes away. */
+/**
+ * A response body delivered in fragments until it ends, its node dies or the client disconnects.
+ */
 export class EventStream {
   readonly status: number;
   readonly #reader: ReadableStreamDefaultReader<Uint8Array> | undefined;
   readonly #incarnation: Incarnation;
   readonly #travel: () => Promise<number>;
   #isOver = false;
-  /** Ends a read that waits. */
+  /** Resolves the pending read with no data. */
   #endRead: () => void = () => {};
-  /** What has come and was not handed on yet. */
+  /** Bytes received but not yet returned. */
   #rest: Uint8Array = new Uint8Array();
 
   constructor(response: Response, incarnation: Incarnation, travel: () => Promise<number>) {
@@ -152,16 +155,16 @@ export class EventStream {
     this.#reader = response.body?.getReader();
     this.#incarnation = incarnation;
     this.#travel = travel;
-    // What was on its way then is lost with the connection.
+    // Bytes in flight are lost when the node dies.
     incarnation.onDeath(() => this.#end());
   }
 
-  /** Whether the last piece ended within what was sent together. */
+  /** Whether the last fragment ended in the middle of a chunk written by the server. */
   get isMidway(): boolean {
     return this.#rest.length > 0;
   }
 
-  /** The next bytes; undefined once the stream is over. */
+  /** Returns the next fragment, or undefined at the end of the stream. */
   async next(): Promise<Uint8Array | undefined> {
     if (this.#rest.length === 0) this.#rest = await this.#read();
     const share = await this.#travel();
@@ -172,7 +175,7 @@ export class EventStream {
     return piece;
   }
 
-  /** Empty if there is nothing more. */
+  /** Reads the next chunk. Returns an empty array at the end of the stream. */
   #read(): Promise<Uint8Array> {
     const reader = this.#reader;
     const nothing = new Uint8Array();
@@ -190,7 +193,7 @@ export class EventStream {
     this.#endRead();
   }
 
-  /** The client goes away. */
+  /** Disconnects the client. */
   close(): void {
     if (this.#isOver) return;
     this.#end();
@@ -215,17 +218,20 @@ async function serve(
   const response = await handler(request);
   const body = await (leaving === undefined ? response.text() : textOf(response, leaving));
   const { status, headers } = response;
-  // 503, 429: surely without effect. 504 and 500: unknown.
+  // 503 and 429 mean not applied. 504 and 500 mean unknown.
   if (status === 503 || status === 429) return { kind: "none", reason: String(status), body };
   if (status === 504 || status === 500) return { kind: "unknown", reason: String(status) };
   return { kind: "decided", answer: { status, headers, body } };
 }
 
-/** The body, or what of it has come when the client hangs up; nothing ever if it stops reading. */
+/**
+ * Reads the body until it ends or the client disconnects. Never resolves if the client stops
+ * reading.
+ */
 async function textOf({ body }: Response, leaving: Leaving): Promise<string> {
   if (body === null) return "";
   const reader = body.getReader();
-  // As Deno does with the stream of a client that has gone.
+  // Deno also cancels the response stream when a client disconnects.
   const leave = () => void reader.cancel();
   const gone = leaving.connection.signal;
   if (gone.aborted) leave();

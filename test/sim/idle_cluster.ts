@@ -1,5 +1,5 @@
-// A simulated cluster without clients, for what must happen by itself: groups that fall asleep, and that
-// notice in their sleep what concerns them. No faults but those that a test injects.
+// Simulated cluster for scripted tests. It has no background workload, and no faults other than
+// those that a test injects.
 
 import { assert } from "@std/assert";
 import type { ProtocolVersions } from "../../src/transport/mod.ts";
@@ -23,22 +23,22 @@ export interface IdleOptions {
   readonly seed?: number;
   readonly deadAfterMs?: number;
   readonly raiseLevelAfterMs?: number;
-  /** Of the first nodes; absent: the program's own. */
+  /** Protocol versions that the nodes support. Defaults to those of the current build. */
   readonly protocol?: ProtocolVersions;
   readonly slowRequestMs?: number;
-  /** Each node has its door for clients of Redis, at NAME:90. */
+  /** Whether each node serves the Redis protocol at `NAME:90`. */
   readonly redis?: boolean;
-  /** Of each group's log, in memory; absent: the product's own. */
+  /** Size of each group's in-memory log window. Defaults to the production value. */
   readonly logWindowBytes?: number;
-  /** Of each node; absent: no limit. */
+  /** Memory limit of each node. Unlimited by default. */
   readonly memoryMaxBytes?: number;
-  /** Of one node, by name, if it has another limit. */
+  /** Overrides of the memory limit, by node name. */
   readonly memoryMaxBytesOf?: Readonly<Record<string, number>>;
-  /** Lines of all nodes' logs. */
+  /** Callback for every line that any node logs. */
   readonly onLog?: (node: string, message: string, fields: Record<string, unknown>) => void;
 }
 
-// deno-lint-ignore no-explicit-any -- answers are looked into by name
+// deno-lint-ignore no-explicit-any -- responses are untyped JSON
 type Json = any;
 
 export class IdleCluster {
@@ -108,28 +108,28 @@ export class IdleCluster {
     return node;
   }
 
-  /** Starts one more node, which asks the first one for admission. */
+  /** Starts a new node that joins through the first node. */
   join(name: string): SimNode {
     const node = this.#add(name, { initial: [], join: [this.nodes[0].config.peer] });
     this.scheduler.schedule(0, () => node.start());
     return node;
   }
 
-  /** The cluster as `node` sees it. */
+  /** Returns the cluster view of `node`. */
   view(node: SimNode): ClusterView {
     const running = node.life?.running;
     assert(running !== undefined, `${node.name} does not run`);
     return running.node.api.cluster();
   }
 
-  /** Data partitions' replicas on each node by its name, as `node`'s map says. */
+  /** Returns the number of data replicas by node name, according to the cluster map of `node`. */
   replicaCounts(node: SimNode): Record<string, number> {
     return Object.fromEntries(
       this.view(node).members.map(({ name, replicas }) => [name, replicas]),
     );
   }
 
-  /** Data partitions led by each node that runs, by its name. */
+  /** Returns the number of data partitions that each running node leads, by node name. */
   leaderCounts(): Record<string, number> {
     return Object.fromEntries(
       this.nodes.filter(({ life }) => life !== undefined).map((node) => [
@@ -140,7 +140,7 @@ export class IdleCluster {
     );
   }
 
-  /** Waits until no move is under way or due, as every running node sees it, and everything sleeps. */
+  /** Waits until no running node has seen an active or planned move for 2 s. */
   async atRest(limitMs: number): Promise<void> {
     const running = () => this.nodes.filter(({ life }) => life?.running !== undefined);
     let since = this.scheduler.nowMs;
@@ -154,7 +154,7 @@ export class IdleCluster {
     });
   }
 
-  /** POSTs a JSON document to a node's API. */
+  /** Posts a JSON body to `node` and returns the parsed response. */
   async post(node: SimNode, path: string, body: unknown): Promise<{ status: number; json: Json }> {
     const response = await this.fetch(node, path, {
       method: "POST",
@@ -171,12 +171,14 @@ export class IdleCluster {
     return { status: response.status, json };
   }
 
-  /** The running replicas of the nodes that are up. */
+  /** Returns the running replicas on `nodes`. */
   replicas(nodes: readonly SimNode[] = this.nodes): RunningReplica[] {
     return replicasOf(nodes);
   }
 
-  /** Which replica leads each partition, as all running replicas agree; throws if they don't. */
+  /**
+   * Returns the leader replica of each partition. Throws unless all running replicas agree on it.
+   */
   leaders(nodes: readonly SimNode[] = this.nodes): Map<number, number> {
     const leaders = new Map<number, number>();
     for (const { partition, replica } of this.replicas(nodes)) {
@@ -191,7 +193,7 @@ export class IdleCluster {
     return this.replicas(nodes).every(({ replica }) => replica.asleep);
   }
 
-  /** Sends a request to a node's API and lets time pass until it is answered. */
+  /** Sends a request to `node` and advances simulated time until it responds. */
   async fetch(node: SimNode, path: string, init?: RequestInit): Promise<Response> {
     const { life } = node;
     assert(life?.handler !== undefined, `${node.name} does not serve`);
@@ -203,7 +205,7 @@ export class IdleCluster {
     return response!;
   }
 
-  /** Lets time pass until `condition` holds, which is looked at every few milliseconds. */
+  /** Advances simulated time until `condition` holds, checking it at most every 10 ms. */
   until(what: string, limitMs: number, condition: () => boolean): Promise<void> {
     let nextMs = 0;
     return this.scheduler.runUntil(what, limitMs, () => {
@@ -222,7 +224,7 @@ export class IdleCluster {
     for (const node of this.nodes) this.scheduler.schedule(0, () => node.start());
   }
 
-  /** Waits until all nodes are ready and every group sleeps. */
+  /** Waits until all nodes are ready and every group is quiesced. */
   async settle(): Promise<void> {
     const ready = () =>
       this.nodes.every(({ life }) => life?.running?.node.api.ready().ready ?? false);
@@ -231,7 +233,7 @@ export class IdleCluster {
   }
 }
 
-/** Runs `body` on a cluster that is not started yet, with ambient time and randomness taken away. */
+/** Runs `body` on a cluster that is not started yet, with real time and randomness banned. */
 export async function withCluster(
   options: IdleOptions,
   body: (cluster: IdleCluster) => Promise<void>,
@@ -248,7 +250,7 @@ export async function withCluster(
   }
 }
 
-/** Runs `body` on a cluster that has settled. */
+/** Runs `body` on a cluster that is ready and quiesced. */
 export function withIdleCluster(
   options: IdleOptions,
   body: (cluster: IdleCluster) => Promise<void>,
@@ -260,7 +262,7 @@ export function withIdleCluster(
   });
 }
 
-/** Runs `body`, in which a simulated process ends itself by throwing. */
+/** Runs `body` and ignores the `ProcessEnded` rejections with which simulated processes exit. */
 export async function whileOneEnds(body: () => Promise<void>): Promise<void> {
   const onRejection = (event: PromiseRejectionEvent) => {
     if (event.reason instanceof ProcessEnded) event.preventDefault();

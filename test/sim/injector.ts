@@ -1,4 +1,4 @@
-// Does faults to a running cluster. Each ends by itself, or is undone by `heal`.
+// Fault injector (nemesis) for a simulated cluster. A fault ends after its duration or on `heal`.
 
 import type { NodeId, PartitionId } from "../../src/base/ids.ts";
 import type { MemberChange } from "../../src/node/service.ts";
@@ -9,7 +9,9 @@ import type { Recorder } from "./recorder.ts";
 import type { SimNode } from "./sim_node.ts";
 import type { Trace } from "./trace.ts";
 
-/** How often a misdirected write is looked after, and an unheard order to a member repeated. */
+/**
+ * Poll interval of faults that wait for a precondition, and retry interval of membership changes.
+ */
 const LOOK_MS = 50;
 const ORDER_RETRY_MS = 500;
 
@@ -25,16 +27,16 @@ export class Injector {
   readonly #scene: Scene;
   #isReplacing = false;
   #healed = false;
-  /** Nodes that are being emptied, to be taken back. */
+  /** Nodes that are being drained and will be reactivated. */
   readonly #drained = new Set<SimNode>();
-  /** Nodes that were told to leave. */
+  /** Nodes whose removal was requested. */
   readonly leaving = new Set<SimNode>();
 
   constructor(scene: Scene) {
     this.#scene = scene;
   }
 
-  /** Does `fault` now, unless everything has been healed. */
+  /** Injects `fault` now, unless the cluster has already been healed. */
   inject(fault: Fault): void {
     if (this.#healed) return;
     const { scheduler, trace, recorder } = this.#scene;
@@ -44,7 +46,7 @@ export class Injector {
     this.#do(fault);
   }
 
-  /** Ends all faults and starts all nodes, but `lost` ones. */
+  /** Ends all faults and restarts all nodes except `lost`, which is stopped permanently. */
   heal(lost: SimNode | undefined): void {
     const { scheduler, network, nodes, trace } = this.#scene;
     this.#healed = true;
@@ -66,7 +68,7 @@ export class Injector {
     this.#scene.scheduler.schedule(delayMs, action);
   }
 
-  /** `action` after `delayMs`, unless everything has been healed by then. */
+  /** Runs `action` after `delayMs`, unless the cluster has been healed by then. */
   #undo(delayMs: number, action: () => void): void {
     this.#after(delayMs, () => {
       if (!this.#healed) action();
@@ -261,7 +263,7 @@ export class Injector {
     }
   }
 
-  /** Silences the paths between all nodes that `apart` tells apart. */
+  /** Partitions every pair of nodes for which `apart` returns true. */
   #split(
     names: readonly string[],
     durationMs: number,
@@ -286,7 +288,7 @@ export class Injector {
     this.#scene.network.heal(b, a);
   }
 
-  /** Every leader is told to hand over to `to`. */
+  /** Asks every leader to transfer its leadership to `to`. */
   #transferAll(to: string): void {
     for (const { life } of this.#scene.nodes) {
       const node = life?.running?.node;
@@ -299,7 +301,7 @@ export class Injector {
     }
   }
 
-  /** Some node that would carry an order of its operator out. */
+  /** Returns a ready node that can execute an admin operation. */
   #hearer(except?: SimNode): SimNode | undefined {
     return this.#scene.nodes.find((node) =>
       node !== except && node.life?.running?.node.api.ready().ready
@@ -318,7 +320,7 @@ export class Injector {
     if (againMs !== undefined) this.#undo(againMs, () => this.#orderMove(partition, from, to));
   }
 
-  /** Refused or unheard, it is forgotten. */
+  /** Requests a replica move once, ignoring the result. */
   #orderMove(partition: PartitionId, from: NodeId, to: NodeId): void {
     const life = this.#hearer()?.life;
     life?.incarnation.run(() => {
@@ -340,11 +342,11 @@ export class Injector {
 
   #takeBack(node: SimNode): void {
     this.#drained.delete(node);
-    // One that is to leave stays on its way out.
+    // Do not reactivate a node that is being removed.
     if (!this.leaving.has(node)) this.#order({ kind: "activate", node: node.name });
   }
 
-  /** Empties a node's disk once the product lets it; one node at a time. */
+  /** Wipes a node once it reports that it is safe to stop. Replaces one node at a time. */
   #replace(node: SimNode, downMs: number): void {
     const later = () => this.#undo(LOOK_MS, () => this.#replace(node, downMs));
     const running = this.#scene.nodes.filter(({ hasStarted, retired }) => hasStarted && !retired);
@@ -372,7 +374,10 @@ export class Injector {
     this.#order({ kind: "remove", node: leaving.name }, leaving);
   }
 
-  /** Repeated until a node has taken it: a member that can't leave may do so once the cluster is healed. */
+  /**
+   * Retries a membership change until it is accepted, which may be only after the cluster is
+   * healed.
+   */
   #order(change: MemberChange, except?: SimNode): void {
     let answered = false;
     const retry = () => {

@@ -1,5 +1,5 @@
-// What adding a node costs those who read and write meanwhile, in simulated time: stalls of the protocol
-// show, the processor's share does not (scripts/bench/scale.ts measures that).
+// Tests write latency while a node joins. Simulated time reveals protocol stalls but not CPU cost,
+// which `scripts/bench/scale.ts` measures.
 
 import { assert, assertEquals } from "@std/assert";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
@@ -12,7 +12,10 @@ interface Shot {
   readonly status: number;
 }
 
-/** Puts at fixed moments to the first three nodes in turn, each timed from when it was due. */
+/**
+ * Open-loop put load, round-robin over the first three nodes. Latency counts from the scheduled
+ * time.
+ */
 class Load {
   readonly shots: Shot[] = [];
   readonly #cluster: IdleCluster;
@@ -64,7 +67,7 @@ Deno.test("adding a node under load fails no request and at most doubles the 99t
       return moves.length === 0 && cluster.replicaCounts(asked).n3 === 6;
     });
     const movedMs = cluster.scheduler.nowMs;
-    // Leaders are evened out last.
+    // Leaders are balanced after the replicas have moved.
     await cluster.run(7000);
     load.stop();
     await cluster.run(5000);

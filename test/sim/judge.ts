@@ -1,5 +1,6 @@
-// The verdict on what clients saw: linearizable, in the order of the applied positions too (RULES 20), and
-// nothing expired early, came back, or outlived its time. Looks at answers only.
+// Checks the client history of a run, using responses only. The history must be linearizable, also
+// when ordered by applied index (invariant: applied-index-order), and no key may expire early,
+// reappear or outlive its TTL.
 
 import {
   check,
@@ -14,30 +15,32 @@ import type { RecordedCall } from "./clients.ts";
 import { findReaderFlaw, readsOf, type Sights } from "./judge_readers.ts";
 
 const CHECK_STEPS_MAX = 3_000_000;
-/** Clocks go up to a tenth too fast or too slow, two of them in opposite directions. */
+/** Bound on the ratio of two clock rates. Each clock can run up to 10% fast or slow. */
 const DRIFT = 1.25;
-/** By how much partition time may step at an election: the age of the votes that it goes by. */
+/** Maximum forward step of partition time at an election, due to the age of the votes. */
 const STEP_MS_MAX = 1500;
-/** Until an expiry that is due must be seen, with a leader in place. */
+/** Maximum time until an expiry becomes visible, given a stable leader. */
 const VISIBLE_MS_MAX = 500;
 
 const NOTHING_SEEN: Sights = { pages: [], stale: [], watchers: [] };
 
 export interface Judgement {
   readonly failure: { readonly invariant: string; readonly message: string } | undefined;
-  /** A checker gave up within its bound. */
+  /** Whether a checker reached its step limit without a verdict. */
   readonly undecided: boolean;
 }
 
-/** What the judge must know of the run. */
+/** Facts about the run that affect the expiry checks. */
 export interface Circumstances {
-  /** A wall clock was set back: partition time may then lag and step forward by any length. */
+  /**
+   * Whether a wall clock was set back. Partition time may then lag and jump forward by any amount.
+   */
   readonly wallSetBack: boolean;
-  /** When the last leader came to be: it goes on from the time of the last entry it found. */
+  /** Time of the last election. A new leader resumes partition time from its last log entry. */
   readonly lastElectionMs: number;
 }
 
-/** Judges all calls of a run that has come to its end. An answer that a call can't have is a broken property. */
+/** Checks all calls of a finished run. A response that is invalid for its call is a violation. */
 export function judge(
   calls: readonly RecordedCall[],
   circumstances: Circumstances,
@@ -97,7 +100,7 @@ function illegal(
   };
 }
 
-/** A call whose answer shows that its key was there, or was not, in the order of positions. */
+/** A call whose response reveals whether its key existed at an applied index. */
 interface Sighting {
   readonly call: RecordedCall;
   readonly applied: number;
@@ -114,7 +117,7 @@ function sightingOf(call: RecordedCall): Sighting | undefined {
   return { call, applied, isWrite, absentBefore };
 }
 
-/** In words, a key that expired too early or stayed too long; undefined if there is none. */
+/** Describes a key that expired too early or too late, or returns undefined if there is none. */
 export function findExpiryFlaw(
   calls: readonly RecordedCall[],
   { wallSetBack, lastElectionMs }: Circumstances,
@@ -143,7 +146,10 @@ export function findExpiryFlaw(
   return undefined;
 }
 
-/** What is wrong when `seen` finds what `put` left, or does not. */
+/**
+ * Describes the violation if the presence or absence observed by `seen` contradicts the TTL of
+ * `put`.
+ */
 function flawBetween(
   put: RecordedCall,
   seen: RecordedCall,
@@ -153,7 +159,7 @@ function flawBetween(
 ): string | undefined {
   const { ttlMs } = put;
   if (absent === true) {
-    if (ttlMs === undefined) return undefined; // the model's business
+    if (ttlMs === undefined) return undefined; // the linearizability model checks this
     const ageMs = seen.returnMs! - put.callMs;
     if (wallSetBack || ageMs >= ttlMs / DRIFT - STEP_MS_MAX) return undefined;
     return `gone ${ageMs.toFixed(0)} ms after a put for ${ttlMs} ms`;

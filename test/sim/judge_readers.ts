@@ -1,7 +1,10 @@
-// The verdict on those who only looked. Pages of scans are taken apart into reads of every key that they
-// cover, present or not, which the models then place like any other (RULES 21); stale answers must be a state
-// that the partition had, no older than promised, and never older than their session; a watch must tell of every
-// change, once and in order (RULES 22). Looks at answers only.
+// Checks what read-only clients observed, using responses only:
+// - Each scan page is expanded into one read per key in its range, present or absent, and these
+//   reads are checked for linearizability (invariant: scan-consistency).
+// - A stale read must return a past state that meets its staleness bound and is not older than its
+//   session.
+// - A watch must deliver every change exactly once and in order (invariant:
+//   replicated-watch-history).
 
 import {
   checkWatch,
@@ -14,11 +17,13 @@ import type { RecordedCall } from "./clients.ts";
 import { PLAIN_PREFIX, type SeenPage, type SeenStale } from "./readers.ts";
 import type { Watcher } from "./watchers.ts";
 
-/** Nodes' clocks go up to a tenth too slow, and ages are whole milliseconds. */
+/**
+ * Tolerance for reported staleness: clocks run up to 10% slow, and ages are integer milliseconds.
+ */
 const AGE_DRIFT = 1.25;
 const AGE_SLACK_MS = 1;
 
-/** What readers saw. */
+/** Observations of the read-only clients. */
 export interface Sights {
   readonly pages: readonly SeenPage[];
   readonly stale: readonly SeenStale[];
@@ -36,7 +41,7 @@ function isBehind(key: string, mark: string, reverse: boolean): boolean {
   return reverse ? key >= mark : key <= mark;
 }
 
-/** Whether a page says of a key whether it is there. */
+/** Returns whether `key` is within the range that the page covers. */
 function covers({ reverse, behind, records, isLast }: Covered, key: string): boolean {
   if (behind !== undefined && isBehind(key, behind, reverse)) return false;
   const last = records.at(-1)?.key;
@@ -51,7 +56,7 @@ function keyOf({ operation }: RecordedCall): string {
   return String((operation.input as KvInput).key);
 }
 
-/** Each key's partition, as decided answers name it. */
+/** Returns the partition of each key, as reported in responses. */
 function partitionsOf(calls: readonly RecordedCall[]): Map<string, number> {
   const partitions = new Map<string, number>();
   for (const call of singleCalls(calls)) {
@@ -60,7 +65,7 @@ function partitionsOf(calls: readonly RecordedCall[]): Map<string, number> {
   return partitions;
 }
 
-/** The linearizable reads that pages and leaders' answers to stale reads amount to. */
+/** Converts scan pages, and stale reads served by a leader, into linearizable reads. */
 export function readsOf({ pages, stale }: Sights, calls: readonly RecordedCall[]): KvOperation[] {
   const partitions = partitionsOf(calls);
   const reads: KvOperation[] = [];
@@ -97,7 +102,7 @@ export function readsOf({ pages, stale }: Sights, calls: readonly RecordedCall[]
   return reads;
 }
 
-/** What is wrong with what readers saw, but for what the models judge; undefined: nothing. */
+/** Returns the first violation that the linearizability check does not cover, if there is one. */
 export function findReaderFlaw(
   sights: Sights,
   calls: readonly RecordedCall[],
@@ -116,7 +121,7 @@ export function findReaderFlaw(
 
 // -------------------------------------------------------------------------------------------- scans
 
-/** What is wrong with a page by itself. */
+/** Checks a page's size, prefix and key order. */
 function pageFlaw({ reverse, limit, behind, records }: SeenPage): string | undefined {
   if (records.length > limit) return `a page of ${limit} holds ${records.length} keys`;
   let last = behind;
@@ -132,19 +137,19 @@ function pageFlaw({ reverse, limit, behind, records }: SeenPage): string | undef
 
 // -------------------------------------------------------------------------------------- stale reads
 
-/** A decided write that changed its key. */
+/** An acknowledged write that changed its key. */
 interface Change {
   readonly partition: number | undefined;
   readonly revision: number;
   readonly returnMs: number;
-  /** Undefined: it was deleted. */
+  /** New value, or undefined for a delete. */
   readonly value: string | undefined;
 }
 
 interface KeyChanges {
-  /** Ascending. */
+  /** Acknowledged changes, in ascending revision order. */
   readonly decided: Change[];
-  /** A write of unknown outcome may have changed it at any time. */
+  /** Whether a write with an unknown outcome may have changed the key at any time. */
   hasUnknown: boolean;
 }
 
@@ -207,7 +212,9 @@ function staleFlaw(
 
 // ------------------------------------------------------------------------------------------ watches
 
-/** The writes that a watch of `partition` may tell of; those of unknown place may belong to any. */
+/**
+ * Returns the writes that a watch of `partition` may deliver, including any of unknown partition.
+ */
 function writesOf(
   calls: readonly RecordedCall[],
   partitions: ReadonlyMap<string, number>,
@@ -244,7 +251,7 @@ function watchFlaw({ watchers }: Sights, calls: readonly RecordedCall[]): Reader
   return undefined;
 }
 
-/** By partition, the revision that a watcher of `prefix` must have been told of in the end. */
+/** Returns the revision that a watcher of `prefix` must eventually reach, by partition. */
 export function lastRevisions(
   calls: readonly RecordedCall[],
   prefix: string,

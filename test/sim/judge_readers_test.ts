@@ -1,3 +1,5 @@
+// Tests the checks of scans, stale reads and watches on small constructed histories.
+
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import type { KvInput, KvOutput } from "../../checker/mod.ts";
 import type { RecordedCall } from "./clients.ts";
@@ -9,7 +11,7 @@ import type { ToldSession } from "./watchers.ts";
 const CALM = { wallSetBack: false, lastElectionMs: 0 };
 const PARTITION = 1;
 
-/** Decided writes one after the other, each for 10 ms, at revisions of its own. */
+/** Builds sequential acknowledged writes of 10 ms each, with the given revisions. */
 function writes(...steps: readonly [revision: number, input: KvInput][]): RecordedCall[] {
   return steps.map(([revision, input], i) => ({
     history: "kv",
@@ -51,7 +53,7 @@ Deno.test("judge() finds a key that a scan leaves out", () => {
   const short = { ...PAGE, records: PAGE.records.slice(0, 1) };
   const { failure } = judge(TWO_KEYS, CALM, seen({ pages: [short] }));
   assertEquals(failure?.invariant, "linearizable");
-  // A page that ends before the key says nothing of it.
+  // A page that ends before the key does not cover it.
   const first = { ...short, isLast: false };
   assertEquals(judge(TWO_KEYS, CALM, seen({ pages: [first] })).failure, undefined);
 });
@@ -102,7 +104,7 @@ Deno.test("findReaderFlaw() finds changes that a watch leaves out or tells twice
   const after = { revision: 4, subIndex: Infinity };
   assertEquals(flawOf({ connection: 1, after, events: [first, second] }), undefined);
   assertStringIncludes(flawOf({ connection: 1, after, events: [second] }) ?? "", "gap");
-  // Nobody knows the partition of a key whose calls all travelled with others: it may be another.
+  // Responses to `POST /calls` name no partition, so this key may belong to another one.
   const unplaced = TWO_KEYS.map((call, i) => i === 0 ? { ...call, answeredBy: undefined } : call);
   const elsewhere = { connection: 1, after, events: [second] };
   const watcher = { prefix: "k", sessions: new Map([[PARTITION, [elsewhere]]]) };

@@ -1,3 +1,5 @@
+// Tests the history and expiry checks on small constructed histories.
+
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import type { KvInput, KvOutput } from "../../checker/mod.ts";
 import type { RecordedCall } from "./clients.ts";
@@ -5,7 +7,7 @@ import { findExpiryFlaw, judge } from "./judge.ts";
 
 const CALM = { wallSetBack: false, lastElectionMs: 0 };
 
-/** Calls one after the other, each from its time on for 10 ms. */
+/** Builds sequential calls that each start at the given time and take 10 ms. */
 function calls(
   ...steps: readonly [atMs: number, input: KvInput, output: KvOutput | null, ttlMs?: number][]
 ): RecordedCall[] {
@@ -35,7 +37,7 @@ Deno.test("judge() finds a value that nobody is known to have written", () => {
     [100, { f: "get", key: "k0" }, { status: 200, value: "v2", revision: 2 }],
   );
   assertEquals(judge(history, CALM).failure?.invariant, "linearizable");
-  // Of an unknown write it may be the value.
+  // A write with an unknown outcome can explain the value.
   const unknown = calls([50, { f: "put", key: "k0", value: "v2" }, null]);
   const explained = [...history, {
     ...unknown[0],

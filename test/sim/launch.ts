@@ -1,15 +1,15 @@
-// How processes that simulate are started, and how many at a time.
+// Command line and default concurrency for simulator worker processes.
 
-/** One simulating process, with the flags of `deno task sim`. */
+/** Memory used by one simulator process with the V8 flags of `deno task sim`. */
 const PROCESS_BYTES = 1.2 * 1024 ** 3;
 
-/** As many as the machine has cores, fewer where its memory doesn't allow for them. */
+/** Returns the number of CPU cores, reduced to the number of processes that fit in memory. */
 export function defaultJobs(): number {
   const fitting = Math.floor(Deno.systemMemoryInfo().available / PROCESS_BYTES);
   return Math.max(1, Math.min(navigator.hardwareConcurrency, fitting));
 }
 
-/** The arguments of `deno` that run `script` as `deno task sim` runs the simulator, in the tree at `folder`. */
+/** Returns the `deno` arguments that run `script` with the flags of the `sim` task in `folder`. */
 export function simArguments(folder: string, script: string): string[] {
   const { tasks } = JSON.parse(Deno.readTextFileSync(`${folder}/deno.json`));
   const [, ...rest] = (tasks.sim as string).split(" ");

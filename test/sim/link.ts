@@ -1,34 +1,34 @@
-// One directed link of the simulated network: all connections that one node dialled to another, the faults
-// they meet together, and the Raft frames they carried, which may come again.
+// A directed link of the simulated network: all connections that one node dialled to another, their
+// shared fault state, and recent Raft frames kept for redelivery.
 
 import { FRAME_HEADER_BYTES, FrameType } from "../../src/transport/frame.ts";
 import type { SimConnection } from "./connection.ts";
 import type { SeededRandom } from "./random.ts";
 
-/** Raft frames kept of each link; older ones never come again. */
+/** Number of recent Raft frames that each link keeps for redelivery. */
 const KEPT_FRAMES = 64;
 
-/** Faults and counters of one directed link; faults may be changed at any time through SimNetwork. */
+/** Fault state and counters of a directed link. `SimNetwork` may change the faults at any time. */
 export class DirectedLink {
   readonly from: string;
   readonly to: string;
-  /** Bytes of the dialler are held. */
+  /** Whether bytes sent by the dialler are held back. */
   forwardBlocked = false;
-  /** Bytes of the acceptor are held. */
+  /** Whether bytes sent by the acceptor are held back. */
   backwardBlocked = false;
-  /** New connections are refused. */
+  /** Whether new connections are refused. */
   refusing = false;
-  /** Added to the delay of every chunk. */
+  /** Delay added to every chunk. */
   extraDelayMs = 0;
   /**
-   * Chance that a write is followed by Raft frames that this or an earlier connection carried before: as a
-   * sender would that does not know what had arrived when a connection broke. Other frames never come
-   * twice (RULES 15).
+   * Probability that a write is followed by a duplicate of a Raft frame from this or an earlier
+   * connection. This models a sender that retransmits after a broken connection. Other frames are
+   * never duplicated (invariant: forward-at-most-once).
    */
   lateFrameChance = 0;
-  /** Whether what may come again is kept at all. */
+  /** Whether frames are kept for redelivery. */
   keepsFrames = false;
-  /** Bytes that arrived at the acceptor, and at the dialler. */
+  /** Bytes delivered to the acceptor (forward) and to the dialler (backward). */
   forwardBytes = 0;
   backwardBytes = 0;
   readonly connections = new Set<SimConnection>();
@@ -39,7 +39,7 @@ export class DirectedLink {
     this.to = to;
   }
 
-  /** Notes the Raft frames of one write of the dialler, which consists of whole frames. */
+  /** Keeps the Raft frames of one write by the dialler. `bytes` must consist of complete frames. */
   noteFrames(bytes: Uint8Array): void {
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     for (let at = 0; at + FRAME_HEADER_BYTES <= bytes.length;) {
@@ -52,10 +52,12 @@ export class DirectedLink {
     }
   }
 
-  /** Frames to come again after a write that begins with `first`; empty most of the time. */
+  /**
+   * Returns the frames, usually none, to redeliver after a write whose first frame type is `first`.
+   */
   lateFrames(first: number, random: SeededRandom): Uint8Array[] {
     const late: Uint8Array[] = [];
-    // Not into a handshake: only where the link carries what a standing link carries.
+    // Only Raft and ping frames show that the handshake is over, so inject only after those.
     if (first !== FrameType.Raft && first !== FrameType.Ping) return late;
     while (this.#frames.length > 0 && late.length < 8 && random.chance(this.lateFrameChance)) {
       late.push(random.pick(this.#frames));
@@ -63,7 +65,7 @@ export class DirectedLink {
     return late;
   }
 
-  /** One of the ends is another machine from now on. */
+  /** Discards the kept frames, because the machine at one end was replaced. */
   forgetFrames(): void {
     this.#frames.length = 0;
   }

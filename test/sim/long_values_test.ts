@@ -1,5 +1,6 @@
-// A queue and a sorted set of any length in a cluster whose leaders die: each job is taken once, both lists of the set hold the
-// same members, and replicas that were sent a snapshot have what the others have.
+// Tests a job queue built from large collections (a list and a sorted set) while leaders crash.
+// Each job must be taken once, the sorted set's two indexes must have the same size, and all
+// replicas must converge.
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
@@ -12,7 +13,7 @@ const JOBS = 150;
 const LIST = "application/x-redis-list+json";
 const ZSET = "application/x-redis-zset+json";
 const OPTIONS = { forward: "forward", timeoutMs: 2000 } as const;
-/** Takes the first item out of list 0. */
+/** Encoded edit that removes the first item of list 0. */
 const FIRST_OUT = Uint8Array.of(0, 2, 1, 0);
 
 function compare(key: string, revision: number): TxnCompare {
@@ -34,7 +35,7 @@ async function add(api: NodeService, key: string, contentType: string, items: un
   return answer.ok;
 }
 
-/** Moves the first job to those that are done, in one transaction; false if there is none left. */
+/** Atomically moves the first job to the done set. Returns false if the queue is empty. */
 async function work(api: NodeService, taken: string[]): Promise<boolean> {
   const queue = await api.readItems({ key: "{q}jobs", itemsMax: 1 }, OPTIONS);
   const done = await api.readItems({ key: "{q}done", itemsMax: 1 }, OPTIONS);

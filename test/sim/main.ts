@@ -1,4 +1,4 @@
-// `deno task sim`: runs seeds and says which fail.
+// Command line entry point of the deterministic simulator (`deno task sim`).
 
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
@@ -54,7 +54,7 @@ class UsageError extends Error {}
 
 let interrupted = false;
 
-/** The first signal ends a campaign after the seeds that run, so that it can be resumed; the second at once. */
+/** Stops a campaign resumably after the running seeds. A second signal exits immediately. */
 function onSignal(): void {
   if (interrupted) Deno.exit(EXIT_INTERRUPTED);
   interrupted = true;
@@ -130,7 +130,7 @@ function optionsOf(flags: Flags): CampaignOptions {
   };
 }
 
-/** What `read` returns. What keeps it from reading `file` is the user's to mend. */
+/** Returns `read(file)`, reporting any failure as a usage error for `flag`. */
 function readGiven<T>(flag: string, file: string, read: (file: string) => T): T {
   try {
     return read(file);
@@ -149,7 +149,7 @@ function messageOf(cause: unknown): string {
   return cause instanceof Error ? cause.message : String(cause);
 }
 
-/** Returns the exit code. */
+/** Runs the command and returns its exit code. */
 async function main(flags: Flags): Promise<number> {
   for (const signal of ["SIGINT", "SIGTERM"] as const) Deno.addSignalListener(signal, onSignal);
   if (flags.mutant !== undefined) return await runMutated(flags.mutant, flags);
@@ -157,7 +157,7 @@ async function main(flags: Flags): Promise<number> {
   return interrupted ? EXIT_INTERRUPTED : 0;
 }
 
-/** False if a property was broken. */
+/** Runs a schedule, a seed or a campaign. Returns false if an invariant was violated. */
 async function run(flags: Flags): Promise<boolean> {
   const options = optionsOf(flags);
   if (flags.schedule !== undefined) {
@@ -185,7 +185,7 @@ async function run(flags: Flags): Promise<boolean> {
   }
 }
 
-/** One run, all of which is left in --out. */
+/** Runs one schedule. Writes a report if the run fails or `--out` is given. */
 async function runOne(
   schedule: SimSchedule,
   flags: Flags,
@@ -211,7 +211,7 @@ async function runOne(
   return failure === undefined;
 }
 
-/** Flags as arguments of a command that runs in another folder. */
+/** Converts flags to arguments, with absolute paths so that they work in another directory. */
 function argumentsFor(flags: Flags): string[] {
   return Object.entries(flags).flatMap(([name, value]) => {
     if (value === undefined || value === false) return [];
@@ -220,7 +220,9 @@ function argumentsFor(flags: Flags): string[] {
   });
 }
 
-/** The same command, in a copy of the tree that has the bug. Returns its exit code. */
+/**
+ * Reruns this command in a copy of the source tree with the mutant applied. Returns its exit code.
+ */
 async function runMutated(name: string, flags: Flags): Promise<number> {
   const { mutantNamed, MutantTree } = await import("../../chaos/mutants/tree.ts");
   let mutant;
@@ -240,7 +242,7 @@ async function runMutated(name: string, flags: Flags): Promise<number> {
     }).spawn();
     const lines = child.stdout.pipeThrough(new TextDecoderStream())
       .pipeThrough(new TextLineStream());
-    // The lines that replay what it found are for here.
+    // Add `--mutant` to the replay commands, so that they work in the unmodified tree.
     for await (const line of lines) {
       console.log(line.replaceAll(COMMAND, `${COMMAND} --mutant ${name}`));
     }

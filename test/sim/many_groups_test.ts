@@ -1,4 +1,4 @@
-// Nodes that hold many replicas, on processors that stand still now and then.
+// Tests that a node with many replicas tolerates a process pause without elections.
 
 import { assertEquals } from "@std/assert";
 import { withIdleCluster } from "./idle_cluster.ts";
@@ -9,7 +9,7 @@ Deno.test("a pause of a second costs a node with many groups no leadership", asy
       return Object.values(cluster.leaderCounts()).every((count) => count > 40);
     });
     await cluster.run(6_000);
-    // Each group has something to do: none sleeps through it.
+    // Start a read in every group so that none is quiesced during the pause.
     for (const { replica } of cluster.replicas()) if (replica.isLeader) replica.read(1e9, () => {});
     const terms = () => cluster.replicas().map(({ replica }) => replica.term);
     const before = terms();

@@ -1,4 +1,5 @@
-// Whole nodes that come, go, are drained and lost, and what an operator may ask for meanwhile.
+// Tests cluster membership: joining, draining, removing and losing nodes, and manual replica moves
+// and leadership transfers.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { type IdleCluster, whileOneEnds, withIdleCluster } from "./idle_cluster.ts";
@@ -118,7 +119,7 @@ Deno.test("what would cost a partition its quorum, or the last copy, is refused 
   });
 });
 
-// With other seeds than 1 the replica would score highest where it came from.
+// With the seeds other than 1, placement prefers the replica's original node.
 for (const seed of [1, 2, 10, 11]) {
   Deno.test(`a replica is moved by hand and stays, or is refused with the reason, seed ${seed}`, () =>
     moveByHand(seed));
@@ -163,7 +164,7 @@ async function moveByHand(seed: number): Promise<void> {
     );
     assertEquals((await move({ from: holders[0], to: free })).status, 200);
     await refused({ from: holders[1], to: free }, 409, /move/);
-    // The other partitions balance what this one has put out of balance.
+    // The rebalancer must compensate with other partitions instead of undoing this move.
     await cluster.atRest(40_000);
     const now = cluster.view(asked).routing[0].replicas.map(nameOf).toSorted();
     assertEquals(now, [...holders.slice(1), free].toSorted());
@@ -222,7 +223,7 @@ Deno.test("a lost node of three can be removed, and one with its name comes in i
     await fill(cluster);
     const [asked, , lost] = cluster.nodes;
     lost.crash();
-    // Since then no other node could take its replicas, which is no reason to keep it.
+    // No other node can take its replicas, but that must not block the removal.
     await cluster.run(6000);
     const removed = await cluster.post(asked, "/cluster/members", { action: "remove", node: "n2" });
     assertEquals(removed.status, 200, JSON.stringify(removed.json));

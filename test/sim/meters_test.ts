@@ -1,4 +1,4 @@
-// What nodes count of their own work, over a whole cluster: each kind of work shows up where it was done.
+// Tests that each node's metrics count the work done on that node.
 
 import { assert, assertEquals } from "@std/assert";
 import { withIdleCluster } from "./idle_cluster.ts";
@@ -24,7 +24,7 @@ Deno.test("reads, applies, elections and remembered outcomes are counted where t
     assert(rounds >= 8, `${rounds} rounds of ReadIndex for 8 reads, one after the other`);
     const rememberedBy = (api: typeof apis[0]) =>
       api.figures().partitions.reduce((sum, one) => sum + one.rememberedOutcomes, 0);
-    // Followers hear of the last commit a moment later.
+    // Followers learn of the last commit slightly later.
     await cluster.until("all outcomes", 100, () => apis.every((api) => rememberedBy(api) === 8));
     for (const { partitions } of apis.map((api) => api.figures())) {
       assert(partitions.every((one) => one.historyBytes > 0 && one.proposals === 0));

@@ -1,5 +1,6 @@
-// Moments of all partitions on whole nodes (RULES 108): what the logs hold up to a moment's indexes adds up, while money
-// moves between partitions, and nothing in it rests on what is not.
+// Tests consistent cuts and snapshot scans. While money moves between partitions, the state at a
+// cut must have the right total and must never include a write without its predecessor (invariants:
+// consistent-cut, pinned-views).
 
 import { assert, assertEquals } from "@std/assert";
 import { MOMENTS_KEPT_MAX } from "../../src/base/limits.ts";
@@ -26,7 +27,9 @@ async function call(node: SimNode, method: string, path: string, document?: unkn
   return answer.status === 200 ? await answer.json() : undefined;
 }
 
-/** What keys held at a moment, by the histories of the replicas that have come furthest. */
+/**
+ * Rebuilds the values at a cut from the watch history of each partition's most advanced replica.
+ */
 function valuesAt(cluster: IdleCluster, { partitions }: Moment): Map<string, number> {
   const values = new Map<string, number>();
   for (const { partition, applied } of partitions) {
@@ -41,7 +44,7 @@ function valuesAt(cluster: IdleCluster, { partitions }: Moment): Map<string, num
   return values;
 }
 
-/** Runs work on every node's own time until `work` is over. */
+/** Runs each task on its node, concurrently, and waits for all of them. */
 async function together(cluster: IdleCluster, works: [SimNode, () => Promise<void>][]) {
   let open = works.length;
   for (const [node, work] of works) {
@@ -80,7 +83,7 @@ Deno.test("the accounts of any moment add up, and what was written first is ther
       }
     };
     const moments: Moment[] = [];
-    /** What lists of the accounts showed, page by page. */
+    /** Account totals seen by paginated snapshot scans. */
     const sums: number[] = [];
     const list = async () => {
       let sum = 0;

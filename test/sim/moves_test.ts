@@ -1,5 +1,6 @@
-// Nodes join, drain and leave while others crash, lose power, hang and are cut off at any step of the moves:
-// every acknowledged write is kept, map and configurations agree in the end, and the cluster ends balanced.
+// Tests replica moves under crashes, power cuts, pauses and network faults while one node joins and
+// another drains. No acknowledged write may be lost, the cluster map must match the Raft
+// configurations, and the cluster must end up balanced.
 
 import { assert, assertEquals } from "@std/assert";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
@@ -10,7 +11,7 @@ const SEEDS = Array.from({ length: 8 }, (_, i) => i + 1);
 const FAULTS = 14;
 const KEYS = 30;
 
-/** One fault that ends by itself within half a second. */
+/** Injects one random fault that heals within 500 ms. */
 function disturb(cluster: IdleCluster, random: SeededRandom): void {
   const { scheduler, network, nodes } = cluster;
   const node = random.pick(nodes);
@@ -36,7 +37,7 @@ function disturb(cluster: IdleCluster, random: SeededRandom): void {
   }
 }
 
-/** Voters of every partition, as its leader's configuration and as the map have it. */
+/** Asserts that each leader's voters match the cluster map of every node. */
 function assertAgreement(cluster: IdleCluster): void {
   for (const { partition, replica } of cluster.replicas()) {
     if (!replica.isLeader) continue;
@@ -104,7 +105,7 @@ Deno.test("a replica of few but large entries is given a vote only when it holds
     const nameOf = (nodeId: string) => members.find((one) => one.nodeId === nodeId)!.name;
     const to = members.find(({ nodeId }) => !holders.includes(nodeId))!;
     const target = cluster.nodes.find(({ name }) => name === to.name)!;
-    // Slow enough that there is a while in which the new replica holds little.
+    // Slow the links so that the new replica lags for a while.
     for (const node of cluster.nodes) {
       if (node !== target) cluster.network.slow(node.name, target.name, 100);
     }

@@ -1,9 +1,10 @@
-// A simulated network: TCP-like streams between nodes with random delays and chunk sizes, and faults for
-// each directed link. A directed link from A to B is all connections that A dialled to B; "forward" are
-// the bytes from A to B on them, "backward" those from B to A.
+// Simulated network of TCP-like streams, with random delays and fragmentation and per-link faults.
 //
-// As with TCP, a blackhole loses nothing while the connection lives: bytes are held, and arrive when the
-// path is open again, unless either side has given the connection up by then.
+// The directed link from A to B consists of all connections that A dialled to B. On it, "forward"
+// means from A to B and "backward" means from B to A.
+//
+// As with TCP, a blackhole loses no data while the connection is open. Bytes are held and delivered
+// when the path heals, unless either side has closed the connection.
 
 import type { Address, Connection, Listener, Network } from "../../src/platform/ports.ts";
 import type { Incarnation, Scheduler } from "./clock.ts";
@@ -14,17 +15,20 @@ import type { SeededRandom } from "./random.ts";
 export { DirectedLink } from "./link.ts";
 
 export interface SimNetworkOptions {
-  /** Least time of a chunk on its way. */
+  /** Minimum delay of a chunk. */
   readonly delayMsMin: number;
-  /** Mean of the exponentially distributed time on top of it. */
+  /** Mean of the exponentially distributed delay added to the minimum. */
   readonly delayMsMean: number;
-  /** Chance that a write arrives in several pieces, and that a read gets less than there is. */
+  /**
+   * Probability that a write is fragmented, and that a read returns only part of the available
+   * data.
+   */
   readonly splitChance: number;
-  /** Bytes a connection takes before its writer has to wait for the reader. */
+  /** Bytes that a connection buffers before its writer blocks. */
   readonly bufferBytes: number;
-  /** Chance that a write takes a moment to be handed over, though there is room. */
+  /** Probability that a write completes in a later event although the buffer has space. */
   readonly slowWriteChance: number;
-  /** Whether links keep Raft frames that may come again, see DirectedLink.lateFrameChance. */
+  /** Whether links keep Raft frames for redelivery. See `DirectedLink.lateFrameChance`. */
   readonly keepFrames: boolean;
 }
 
@@ -50,12 +54,12 @@ export class SimNetwork {
   readonly options: SimNetworkOptions;
   readonly #links = new Map<string, DirectedLink>();
   readonly #listeners = new Map<Address, ListenerEntry>();
-  /** Which node was the last to listen at an address. */
+  /** Name of the node that last listened at each address. */
   readonly #owners = new Map<Address, string>();
-  /** Nodes whose machine is off: nothing answers, not even a refusal. */
+  /** Nodes whose machine is off. They send nothing, not even a connection refusal. */
   readonly #silent = new Set<string>();
   #nextPort = 40_000;
-  /** Sees what is sent on a link, in whole frames, from its dialler (`forward`) or back. */
+  /** Observer of the complete frames sent on a link. `forward` is true if the dialler sent them. */
   onSend: Wire["onSend"];
 
   constructor(
@@ -68,7 +72,7 @@ export class SimNetwork {
     this.options = { ...DEFAULT_OPTIONS, ...options };
   }
 
-  /** The network as one life of a node sees it. */
+  /** Returns the `Network` port for one incarnation of a node. */
   forNode(incarnation: Incarnation): Network {
     const { name } = incarnation;
     this.#silent.delete(name);
@@ -94,7 +98,7 @@ export class SimNetwork {
     };
   }
 
-  /** The directed link by the names of its ends. */
+  /** Returns the directed link between two nodes, creating it if needed. */
   link(from: string, to: string): DirectedLink {
     const key = `${from}>${to}`;
     let link = this.#links.get(key);
@@ -108,12 +112,12 @@ export class SimNetwork {
 
   // ---------------------------------------------------------------------------------------- faults
 
-  /** Cuts one directed link silently: what its connections carry either way is held. */
+  /** Silently holds all traffic of one directed link, in both directions. */
   blackhole(from: string, to: string): void {
     this.#setBlocked(this.link(from, to), true, true);
   }
 
-  /** Drops packets of one direction, whichever side dialled. */
+  /** Holds all traffic from `from` to `to`, regardless of which side dialled. */
   dropPackets(from: string, to: string): void {
     const own = this.link(from, to);
     const other = this.link(to, from);
@@ -121,7 +125,7 @@ export class SimNetwork {
     this.#setBlocked(other, other.forwardBlocked, true);
   }
 
-  /** Silences every path between the two groups. */
+  /** Blackholes every link between the two groups. */
   partition(left: readonly string[], right: readonly string[]): void {
     for (const a of left) {
       for (const b of right) {
@@ -131,46 +135,48 @@ export class SimNetwork {
     }
   }
 
-  /** Breaks the link's connections and refuses new ones until it is healed. */
+  /** Resets the link's connections and refuses new ones until the link is healed. */
   refuse(from: string, to: string): void {
     this.link(from, to).refusing = true;
     this.reset(from, to);
   }
 
-  /** Breaks the link's connections, once. */
+  /** Resets the link's current connections. */
   reset(from: string, to: string): void {
     for (const connection of [...this.link(from, to).connections]) connection.reset();
   }
 
-  /** Delays everything on one link. */
+  /** Adds a delay to all traffic on one link. */
   slow(from: string, to: string, delayMs: number): void {
     this.link(from, to).extraDelayMs = delayMs;
   }
 
-  /** Lets Raft frames of one link come again, late. */
+  /** Sets the probability that old Raft frames are redelivered on one link. */
   repeatFrames(from: string, to: string, chance: number): void {
     this.link(from, to).lateFrameChance = chance;
   }
 
-  /** The name leads to no machine any more, until another one listens there. */
+  /** Removes the listener at `address`, so that another machine can listen there. */
   forget(address: Address): void {
     this.#listeners.delete(address);
   }
 
-  /** The node's machine was replaced: what was sent to or by the old one never arrives at the new one. */
+  /**
+   * Marks a node's machine as replaced, so that frames to or from the old one are not redelivered.
+   */
   replaced(name: string): void {
     for (const link of this.#links.values()) {
       if (link.from === name || link.to === name) link.forgetFrames();
     }
   }
 
-  /** Holds the link's bytes for a while, then lets them through. */
+  /** Blackholes a link for `durationMs`, then heals it. */
   clog(from: string, to: string, durationMs: number): void {
     this.blackhole(from, to);
     this.scheduler.schedule(durationMs, () => this.heal(from, to));
   }
 
-  /** Ends all faults of one link. */
+  /** Heals all faults of one link. */
   heal(from: string, to: string): void {
     const link = this.link(from, to);
     link.refusing = false;
@@ -179,7 +185,7 @@ export class SimNetwork {
     this.#setBlocked(link, false, false);
   }
 
-  /** Ends all faults. */
+  /** Heals all links. */
   healAll(): void {
     for (const link of this.#links.values()) this.heal(link.from, link.to);
   }
@@ -195,7 +201,7 @@ export class SimNetwork {
 
   // ----------------------------------------------------------------------------------- connections
 
-  /** A random time on the way. */
+  /** Returns a random one-way delay for `link`. */
   delayMs(link: DirectedLink): number {
     const { delayMsMin, delayMsMean } = this.options;
     const exponential = -Math.log(1 - this.random.float()) * delayMsMean;
@@ -258,7 +264,7 @@ export class SimNetwork {
     });
   }
 
-  /** Whether the node's machine is off. */
+  /** Returns whether the node's machine is off. */
   isOff(name: string): boolean {
     return this.#silent.has(name);
   }

@@ -1,3 +1,5 @@
+// Tests the simulated network's delivery, backpressure and faults.
+
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import type { Connection } from "../../src/platform/ports.ts";
 import { FrameType } from "../../src/transport/frame.ts";

@@ -18,7 +18,7 @@ const op = (...names) => fc.constantFrom(...names);
 const compare = fc.oneof(
   fc.record({ key, exists: fc.boolean() }),
   fc.record({ key, op: op("=", "!=", "<", ">"), value }),
-  // Other revisions depend on the partition's log.
+  // Nonzero revisions depend on the partition's log.
   fc.record({ key, op: op("=", "!=", ">"), revision: fc.constant(0) }),
   fc.record({ key, op: op("=", ">"), createRevision: fc.constant(0) }),
 );
@@ -50,13 +50,13 @@ const transaction = optional({
   else: fc.array(get, { maxLength: 2 }),
 }, { onFailure: op("undo", "continue") });
 
-/** Removes what depends on the partition's log or clock. */
+/** Normalizes the response fields that depend on the partition's log or clock. */
 function normalize({ status, json: { revision: _revision, applied: _applied, ...rest } }) {
   const plain = (name, value) => /revision|ttlMs/i.test(name) ? value > 0 : value;
   return { status, ...JSON.parse(JSON.stringify(rest, plain)) };
 }
 
-/** Returns each transaction's response and the state after it. Every other one has a key. */
+/** Returns each transaction's response and resulting state. Half of them use an idempotency key. */
 async function play(partitions, transactions) {
   const seen = [];
   await withIdleCluster({ nodes: 1, partitions }, async (cluster) => {

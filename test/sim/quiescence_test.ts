@@ -1,4 +1,5 @@
-// Whole nodes whose groups all sleep: what concerns them is noticed without any traffic (RULES 12).
+// Tests that quiesced Raft groups react to node failures, link resets, writes and expiry
+// (invariant: safe-quiescence).
 
 import { assert, assertEquals } from "@std/assert";
 import { peerDoubted } from "../../src/node/hosting/peer_news.ts";
@@ -8,7 +9,7 @@ import type { SimNode } from "./sim_node.ts";
 
 const OPTIONS = { nodes: 3, partitions: 12 };
 
-/** The node that leads the most partitions. */
+/** Returns the node that leads the most partitions. */
 function busiest(cluster: IdleCluster): SimNode {
   const leads = (node: SimNode) =>
     cluster.replicas([node]).filter(({ replica }) => replica.isLeader).length;
@@ -26,7 +27,7 @@ function hasLeaders(cluster: IdleCluster, nodes: readonly SimNode[]): boolean {
 
 Deno.test("a sleeping cluster keeps its leaders, its terms and its peace", async () => {
   await withIdleCluster(OPTIONS, async (cluster) => {
-    // Leaders are evened out once the map is quiet; that wakes groups for a moment.
+    // Wait for leader balancing, which starts once the map is stable and briefly wakes groups.
     await cluster.run(15_000);
     await cluster.until("everything sleeps again", 10_000, () => cluster.isAsleep());
     const leaders = cluster.leaders();
@@ -41,8 +42,8 @@ Deno.test("a sleeping cluster keeps its leaders, its terms and its peace", async
     }
     assertEquals(awake, 0);
     assertEquals(cluster.leaders(), leaders);
-    // Keepalives: 28 bytes and a frame header, ten a second, on each of six links; and the membership
-    // gossip of three nodes, about four messages of 300 bytes in each round of half a second.
+    // The budget covers keepalives (28 bytes plus a frame header, ten per second on each of six
+    // links) and gossip (about four 300-byte messages per node every 500 ms).
     const bytesMax = 60 * (10 * 6 * 48 + 3 * 2 * 4 * 300);
     assert(bytes() - before < bytesMax, `${bytes() - before} bytes`);
   });

@@ -1,11 +1,11 @@
-// Seeded randomness for simulations: independent streams by name, so that one more draw in one place
-// changes nothing in another. Source: sfc32 (Doty-Humphrey, PractRand), seeded through SHA-256.
+// Seeded pseudorandom number generator (sfc32 from Doty-Humphrey's PractRand, seeded with SHA-256).
+// Named streams are independent, so an extra draw in one component does not affect another.
 
 import { createHash } from "node:crypto";
 import { assert } from "../../src/base/assert.ts";
 import type { Random } from "../../src/platform/ports.ts";
 
-/** A deterministic Random. Not unpredictable, whatever the port says of `bytes`. */
+/** A deterministic `Random`. Unlike the production port, its `bytes` are predictable. */
 export class SeededRandom implements Random {
   readonly #seed: string;
   #a: number;
@@ -22,12 +22,12 @@ export class SeededRandom implements Random {
     this.#counter = hash.readInt32LE(12) | 1;
   }
 
-  /** The stream called `name`: the same whatever was drawn from this or any other one. */
+  /** Returns the child stream `name`, which depends only on the seed and the name. */
   stream(name: string): SeededRandom {
     return new SeededRandom(`${this.#seed}/${name}`);
   }
 
-  /** Uniform in [0, 2^32). */
+  /** Returns a uniform integer in [0, 2^32). */
   uint32(): number {
     const sum = (((this.#a + this.#b) | 0) + this.#counter) | 0;
     this.#counter = (this.#counter + 1) | 0;
@@ -55,17 +55,17 @@ export class SeededRandom implements Random {
     return bytes;
   }
 
-  /** True with `probability`. */
+  /** Returns true with the given probability. */
   chance(probability: number): boolean {
     return this.float() < probability;
   }
 
-  /** Uniform in [minimum, maximum). */
+  /** Returns a uniform number in [minimum, maximum). */
   between(minimum: number, maximum: number): number {
     return minimum + this.float() * (maximum - minimum);
   }
 
-  /** One of `items`, which must not be empty. */
+  /** Returns a random element of `items`, which must not be empty. */
   pick<T>(items: readonly T[]): T {
     assert(items.length > 0, "pick from nothing");
     return items[this.int(items.length)];

@@ -1,4 +1,5 @@
-// Reads at one index over the links of whole nodes: every node answers alike, also where the answer takes several pieces.
+// Tests multi-get (`readMany`) through every node, including forwarded responses that span several
+// chunks.
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
@@ -37,7 +38,7 @@ Deno.test("several keys and ranges are read at one index through any node", asyn
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     for (let i = 0; i < VALUES; i++) {
       const key = `k${String(i).padStart(2, "0")}`;
-      // Random enough that it is not compressed.
+      // The value is random enough to be incompressible.
       const body = Uint8Array.from({ length: LENGTH }, (_, at) => (at * at * (i + 7)) >>> 5);
       const { status } = await cluster.fetch(cluster.nodes[i % 3], `/key/${key}`, {
         method: "PUT",

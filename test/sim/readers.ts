@@ -1,5 +1,5 @@
-// Clients that only look: scans in pages, and reads from any replica within the sessions of the clients that
-// write. They ask on until they are told to stop; what they saw is judged by judge_readers.ts.
+// Read-only workload: paginated scans, and stale reads that share sessions with the writing
+// clients. `judge_readers.ts` checks the observations.
 
 import type { Scheduler } from "./clock.ts";
 import { advance, type SessionPositions } from "./clients.ts";
@@ -10,7 +10,7 @@ import type { SimNode } from "./sim_node.ts";
 import type { Trace } from "./trace.ts";
 import type { Answer } from "./workload.ts";
 
-/** Keys of clients.ts that don't expire and belong to no transaction. */
+/** Prefix of the workload's keys that have no TTL and are not used in transactions. */
 export const PLAIN_PREFIX = "k";
 const PAUSE_MS = 60;
 const PAGE_MAX = 3;
@@ -27,12 +27,12 @@ export interface SeenPage {
   readonly return: number;
   readonly reverse: boolean;
   readonly limit: number;
-  /** The last key of the page before; undefined: it is the first one. */
+  /** Last key of the previous page, or undefined for the first page. */
   readonly behind: string | undefined;
   readonly records: readonly SeenRecord[];
-  /** The range is done. */
+  /** Whether this is the last page of the scan. */
   readonly isLast: boolean;
-  /** The index of each partition at which it was read. */
+  /** Applied index at which each partition was read. */
   readonly applied: Readonly<Record<string, number>>;
 }
 
@@ -43,14 +43,14 @@ export interface SeenStale {
   readonly callMs: number;
   readonly key: string;
   readonly partition: number;
-  /** Undefined: the key was absent. */
+  /** The record, or undefined if the key was absent. */
   readonly record: SeenRecord | undefined;
   readonly status: number;
-  /** The replica's index; the leader's if it was asked after all. */
+  /** Applied index of the replica that served the read. */
   readonly index: number;
-  /** The answer is the leader's, and linearizable. */
+  /** Whether the read fell back to the leader, which makes it linearizable. */
   readonly fromLeader: boolean;
-  /** How old it may be, as the answer says. */
+  /** Upper bound on staleness reported in the response. */
   readonly ageMs: number | undefined;
   readonly maxStalenessMs: number | undefined;
   readonly minApplied: number | undefined;
@@ -64,11 +64,11 @@ export interface ReaderHost {
   readonly options: SimOptions;
   readonly sessions: readonly SessionPositions[];
   nextMoment(): number;
-  /** An answer that no client should ever see. */
+  /** Reports a response that no client should ever receive. */
   onViolation(message: string): void;
 }
 
-/** Where a scan is. */
+/** Position of a scan in progress. */
 interface Progress {
   readonly reverse: boolean;
   readonly limit: number;
@@ -82,7 +82,7 @@ export class Readers {
   readonly #host: ReaderHost;
   readonly #random: SeededRandom;
   readonly #http: HttpClient;
-  /** A key's partition never changes; answers name it. */
+  /** Partition of each key, learned from responses. It never changes. */
   readonly #partitions = new Map<string, number>();
   #busy = 0;
   #stopped = false;
@@ -93,7 +93,7 @@ export class Readers {
     this.#http = new HttpClient(host.scheduler, this.#random, host.options.hangUpChance);
   }
 
-  /** Readers that have not come to their end. */
+  /** Number of readers that are still running. */
   get busy(): number {
     return this.#busy;
   }
@@ -119,7 +119,7 @@ export class Readers {
     this.#busy--;
   }
 
-  /** Asks a node; undefined if it gave no decided answer. */
+  /** Sends a GET to a random node. Returns undefined if there is no definite result. */
   async #ask(path: string, headers: Record<string, string> = {}): Promise<Answer | undefined> {
     const { scheduler, trace, nodes } = this.#host;
     const node = this.#random.pick(nodes);
@@ -146,7 +146,7 @@ export class Readers {
     };
   }
 
-  /** True if the scan is over; a page that fails is asked for again with the same cursor. */
+  /** Fetches one page and returns true if the scan is over. A failed page keeps its cursor. */
   async #page(progress: Progress): Promise<boolean> {
     const { reverse, limit, behind, cursor } = progress;
     const query = new URLSearchParams({ prefix: PLAIN_PREFIX, limit: String(limit) });

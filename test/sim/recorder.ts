@@ -1,5 +1,5 @@
-// Keeps what a diagram of a run shows: messages between nodes with the times of their journey, elections,
-// lives and faults. Looks only; a run with a recorder is the same run.
+// Records the data for a run's message sequence diagram: messages with their send and delivery
+// times, elections, restarts and faults. Recording does not affect the run.
 
 import { GOSSIP_DATAGRAM } from "../../src/gossip/mod.ts";
 import { FRAME_HEADER_BYTES, FrameType } from "../../src/transport/frame.ts";
@@ -11,7 +11,7 @@ import type { Sent } from "./connection.ts";
 import type { DirectedLink } from "./link.ts";
 import type { SimNode } from "./sim_node.ts";
 
-/** What messages are, and how a diagram colours them. */
+/** Message kinds and their colours in the diagram. */
 export const MESSAGE_COLOURS = {
   vote: "#c2410c",
   append: "#1d4ed8",
@@ -24,14 +24,14 @@ export type MessageKind = keyof typeof MESSAGE_COLOURS;
 
 type RecordedMessage = Sent & DiagramMessage & { readonly kind: MessageKind };
 
-/** Messages that are kept, the latest ones. */
+/** Number of recent messages to keep. The list is trimmed when it reaches twice this size. */
 const MESSAGES_MAX = 4000;
 
 export class Recorder {
   readonly #scheduler: Scheduler;
   #messages: RecordedMessage[] = [];
   readonly #marks: DiagramMark[] = [];
-  /** Term in which a node was last seen to lead, by node and partition. */
+  /** Last term in which a node was seen as leader, keyed by node and partition. */
   readonly #led = new Map<string, number>();
 
   constructor(scheduler: Scheduler) {
@@ -50,7 +50,7 @@ export class Recorder {
     this.#marks.push({ atMs: this.#scheduler.nowMs, node, kind, label });
   }
 
-  /** Notes who has come to lead what. Call after events. */
+  /** Records new leaders. Must be called after each event. */
   look(nodes: readonly SimNode[]): void {
     for (const { name, life } of nodes) {
       for (const hosted of life?.running?.node.hosting?.all() ?? []) {
@@ -63,7 +63,7 @@ export class Recorder {
     }
   }
 
-  /** Takes whole frames that a link's dialler (`forward`), or its acceptor, has sent. */
+  /** Records complete frames sent by a link's dialler (`forward`) or by its acceptor. */
   sent(link: DirectedLink, forward: boolean, bytes: Uint8Array): Sent | undefined {
     const described = describeFrames(bytes);
     if (described === undefined) return undefined;
@@ -82,7 +82,10 @@ export class Recorder {
   }
 }
 
-/** The most telling of the frames in `bytes`; undefined if there is nothing but keepalive. */
+/**
+ * Labels the frames in `bytes` and picks the most significant kind. Returns undefined for
+ * keepalives.
+ */
 function describeFrames(bytes: Uint8Array): { kind: MessageKind; label: string } | undefined {
   const labels: string[] = [];
   let kind: MessageKind = "heartbeat";
@@ -114,7 +117,7 @@ function describeFrames(bytes: Uint8Array): { kind: MessageKind; label: string }
   return labels.length === 0 ? undefined : { kind, label: labels.join(", ") };
 }
 
-/** The kinds, the least telling first. */
+/** Message kinds, from least to most significant. */
 const RANK: readonly MessageKind[] = [
   "heartbeat",
   "request",

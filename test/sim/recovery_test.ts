@@ -1,4 +1,4 @@
-// What the members that are left give of partitions that have lost their majority for good.
+// Tests salvaging a partition from a surviving replica after the permanent loss of its quorum.
 
 import { assert, assertEquals } from "@std/assert";
 import { withIdleCluster } from "./idle_cluster.ts";
@@ -21,7 +21,7 @@ Deno.test("a survivor gives what its log holds, also what it does not know to be
         replica.appliedIndex === replica.core.lastIndex
       );
     });
-    // Its client will be answered as soon as one follower has it: that may have been this one.
+    // One follower's copy is enough to acknowledge this write, so salvage must include it.
     const { incarnation, handler } = leader.life!;
     const request = new Request(`http://${leader.config.http}/key/late`, {
       method: "PUT",

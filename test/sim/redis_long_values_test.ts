@@ -1,4 +1,4 @@
-// Redis commands that span partitions, on collections that are stored as long values.
+// Tests cross-partition Redis commands on large collections.
 
 import { assert, assertEquals } from "@std/assert";
 import { preloadInterpreter } from "../../src/redis/scripts/scripts.ts";

@@ -17,12 +17,12 @@ const KEYS = ["k0", "k1", "k2", "k3", "k4", "texts", "stream0", "stream1"];
 const WRITES = ["rpush K V V V", "sadd K M M M", "zadd K S M S M", "hset K M V M V", "set K V"];
 const MOVES = ["rename K K", "copy K K replace", "del K", "pexpire K 9000000", "persist K"];
 
-/** Runs the commands in ARGV, which is JSON, and finds their keys only by running them. */
+/** Script that runs the JSON-encoded commands in `ARGV`. Its keys are known only once it runs. */
 const SCRIPT = `local replies = {}
   for i, words in ipairs(cjson.decode(ARGV[1])) do replies[i] = redis.pcall(unpack(words)) end
   return replies`;
 
-/** Describes each key by its type, whether it expires, and its contents. */
+/** Script that returns a key's type, whether it expires, and its contents. */
 const DUMP = `local reads = {
     string = {'get'}, list = {'lrange', 0, -1}, set = {'smembers'}, hash = {'hgetall'},
     zset = {'zrange', 0, -1, 'withscores'}, stream = {'xrange', '-', '+'}, none = {'exists'}}
@@ -91,7 +91,8 @@ function generate(random: SeededRandom): Pipeline[] {
     () => [script(KEYS)],
     () => [dump(random.pick(KEYS))],
   ];
-  // A script that does not name its keys has no fixed place in a pipeline, so it is sent alone.
+  // A script that does not declare its keys has no defined order in a pipeline, so it is sent
+  // alone.
   const requests = () =>
     random.int(4) === 0
       ? [script(KEYS.slice(0, random.int(2)))]
@@ -103,9 +104,9 @@ function generate(random: SeededRandom): Pipeline[] {
 }
 
 interface Sizes {
-  /** Larger collections are stored as long values. */
+  /** Size above which a collection is stored as a large collection. */
   readonly documentBytes: number;
-  /** Reads show larger long values without their items. */
+  /** Size above which reads return a large collection without its items. */
   readonly shownBytes: number;
 }
 

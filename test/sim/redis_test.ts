@@ -1,4 +1,4 @@
-// The door for clients of Redis in a simulated cluster: pipelines while leaders fail, on many seeds.
+// Tests Redis pipelines during leader failover, over several seeds.
 
 import { assert, assertEquals } from "@std/assert";
 import { ServerError } from "../../src/redis/protocol/reply_parser.ts";
@@ -10,7 +10,7 @@ import { withIdleCluster } from "./idle_cluster.ts";
 
 const SEEDS = 4;
 const PIPELINE = 20;
-/** A word is appended to a string, or pushed to a list, which is read and written whole, or appended by a script. */
+/** The three ways to append a word: to a string, to a list, or through a script. */
 const WAYS = [
   ["APPEND", "log"],
   ["RPUSH", "list"],
@@ -19,11 +19,11 @@ const WAYS = [
 
 interface Word {
   readonly word: string;
-  /** False if it may be missing. */
+  /** Whether the write was acknowledged. If false, the word may be missing. */
   readonly isCertain: boolean;
 }
 
-/** Every certain word is in `text`, in order, and nothing that was not sent. */
+/** Asserts that `text` contains every acknowledged word in order, and no word that was not sent. */
 function assertHolds(text: string, words: readonly Word[], what: string): void {
   let rest = text;
   for (const { word, isCertain } of words) {
@@ -34,7 +34,7 @@ function assertHolds(text: string, words: readonly Word[], what: string): void {
 }
 
 Deno.test("pipelines stay in order and whole while their leader ends and comes back", async () => {
-  // Else it would be compiled while simulated time runs on.
+  // Otherwise the interpreter would compile in real time while simulated time advances.
   await preloadInterpreter();
   const first = testSeed();
   for (let seed = first; seed < first + SEEDS; seed++) {

@@ -1,5 +1,5 @@
-// Redis commands at a follower whose own estimate of partition time is late: it was restarted while
-// the partition was idle.
+// Tests time-dependent Redis commands at a follower whose estimate of partition time lags, because
+// it restarted while the partition was idle.
 
 import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
 import { withIdleCluster } from "./idle_cluster.ts";

@@ -1,4 +1,4 @@
-// A Redis client in a simulated cluster. Each call lets simulated time pass until it is answered.
+// Redis client for a simulated cluster. Each call advances simulated time until its reply arrives.
 
 import { type Received, ServerError } from "../../src/redis/protocol/reply_parser.ts";
 import { TestClient } from "../redis/client.ts";
@@ -37,7 +37,7 @@ export class RedisUser {
     return done!.value;
   }
 
-  /** Returns the replies, errors as `error: ` and their text. */
+  /** Returns the replies, with each error converted to the string `error: MESSAGE`. */
   async pipeline(requests: readonly Request[]): Promise<unknown[]> {
     return (await this.#await(() => this.#client.pipeline(requests))).map(shown);
   }

@@ -1,4 +1,4 @@
-// Nodes whose disks are replaced one after the other, as fast as the cluster says that it may be done.
+// Tests rolling disk replacement, paced only by the readiness and `/health/stoppable` checks.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { type IdleCluster, withCluster, withIdleCluster } from "./idle_cluster.ts";
@@ -12,7 +12,7 @@ function isReady(node: SimNode): boolean {
   return node.life?.running?.node.api.ready().ready ?? false;
 }
 
-/** What `/health/stoppable` of `node` says. */
+/** Returns the `/health/stoppable` response of `node`. */
 async function stoppable(cluster: IdleCluster, node: SimNode) {
   const response = await cluster.fetch(node, "/health/stoppable");
   let answer: { stoppable: boolean; reason: string } | undefined;
@@ -41,7 +41,8 @@ for (const atNewAddress of [false, true]) {
     const options = { nodes: 3, partitions: PARTITIONS, deadAfterMs: 3000 };
     await withIdleCluster(options, async (cluster) => {
       await fill(cluster);
-      // The first one, whose name is the lowest, finds no node that saw the cluster's beginning.
+      // Replace n0, the lowest name, last. By then no node remains that saw the cluster's
+      // bootstrap.
       for (const node of cluster.nodes.toReversed()) {
         await cluster.until("the next one may go", LIMIT_MS, () => cluster.nodes.every(isReady));
         const other = cluster.nodes.find((one) => one !== node)!;

@@ -1,11 +1,11 @@
-// The files of a failing seed: its schedule, an event a line, the calls of the clients and a picture.
+// Writes the report of a run: its schedule, event log, client history and message diagram.
 
 import { renderDiagram } from "../../chaos/report/diagram.ts";
 import { MESSAGE_COLOURS } from "./recorder.ts";
 import type { RunResult } from "./run.ts";
 import type { SimSchedule } from "./schedule.ts";
 
-/** Writes schedule.json, events.txt, calls.ndjson and messages.svg of a recorded run to `folder`. */
+/** Writes `schedule.json`, `events.txt`, `calls.ndjson` and `messages.svg` to `folder`. */
 export function writeReport(folder: string, schedule: SimSchedule, result: RunResult): void {
   Deno.mkdirSync(folder, { recursive: true });
   const write = (name: string, text: string) => Deno.writeTextFileSync(`${folder}/${name}`, text);

@@ -1,4 +1,5 @@
-// Requests that arrive where no leader is: at other nodes, at nodes without a replica, after a move.
+// Tests routing of requests that reach a follower, a node without a replica, or a node with stale
+// routing information.
 
 import { assert, assertEquals } from "@std/assert";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
@@ -21,7 +22,7 @@ function put(cluster: IdleCluster, node: SimNode, key: string, headers: HeadersI
   return cluster.fetch(node, `/key/${key}`, { method: "PUT", body: key, headers });
 }
 
-// deno-lint-ignore no-explicit-any -- answers are looked into by name
+// deno-lint-ignore no-explicit-any -- responses are untyped JSON
 async function json(cluster: IdleCluster, response: Response): Promise<any> {
   let value: unknown;
   response.json().then((parsed) => value = parsed);
@@ -107,7 +108,7 @@ Deno.test("writes sent all the time while replicas move are each applied once, a
       for (let i = 0; isMoving() || i < 20; i++) {
         const node = cluster.nodes[i % 4];
         const answer = await put(cluster, node, key, { "if-match": `"${revision}"` });
-        // Each is conditional on the one before: one lost or done twice would show.
+        // Each write is conditional on the previous one, which exposes lost or duplicate writes.
         assertEquals(answer.status, 200, `write ${i} to ${node.name}`);
         const next: number = (await json(cluster, answer)).revision;
         assert(next > revision);

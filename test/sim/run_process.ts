@@ -1,5 +1,5 @@
-// Runs schedules in a process of its own, one at a time, so that a run which hangs or crashes V8 costs itself only. A
-// worker of the same process would not do: an endless loop in one can't be ended.
+// Runs schedules one at a time in a child process, so that a run that hangs or crashes V8 affects
+// no other run. A web worker is not enough, because an infinite loop in one cannot be terminated.
 
 import { fileURLToPath } from "node:url";
 import { TextLineStream } from "@std/streams";
@@ -9,9 +9,9 @@ import type { SimSchedule } from "./schedule.ts";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const SCRIPT = fileURLToPath(new URL("run_process_main.ts", import.meta.url));
-/** Far beyond what the longest run takes on a busy machine. */
+/** Real-time limit of a run, far above the longest run on a busy machine. */
 const RUN_MS_MAX = 5 * 60_000;
-/** What a run is said to have broken that never came to a verdict. */
+/** Invariant name reported for a run that hangs or crashes before reaching a verdict. */
 export const ENDS = "a run comes to its end";
 
 interface Child {
@@ -30,7 +30,10 @@ export class RunProcess {
     this.#runMsMax = runMsMax;
   }
 
-  /** Never rejects: a process that dies or takes too long has broken a property, and the next run gets a new one. */
+  /**
+   * Runs `schedule` and never rejects. A crash or timeout is returned as a failure, and the next
+   * run starts a new process.
+   */
   async run(schedule: SimSchedule): Promise<RunSummary> {
     this.#child ??= this.#start();
     const { process, orders, answers } = this.#child;
@@ -44,7 +47,7 @@ export class RunProcess {
       const { value } = await answers.read();
       if (value !== undefined) return JSON.parse(value);
     } catch {
-      // Its status says more.
+      // The exit status reported below is more informative than this error.
     } finally {
       clearTimeout(timer);
     }
@@ -66,7 +69,7 @@ export class RunProcess {
     };
   }
 
-  /** Ends the process, whatever it does; resolves when it is gone. */
+  /** Kills the child process and waits for it to exit. */
   async end(): Promise<void> {
     const child = this.#child;
     this.#child = undefined;
@@ -74,7 +77,7 @@ export class RunProcess {
     try {
       child.process.kill("SIGKILL");
     } catch {
-      // It has ended.
+      // The process has already exited.
     }
     child.orders.close().catch(() => {});
     child.answers.cancel().catch(() => {});

@@ -1,12 +1,12 @@
-// The process behind RunProcess: takes a schedule a line from standard input and prints what became of its run, a line
-// of JSON each. Ends with its standard input, which closes when the process that started it is gone.
+// Child process of `RunProcess`. It reads one JSON schedule per line from stdin and prints one JSON
+// result per line. It exits when stdin closes, which happens if the parent dies.
 
 import { TextLineStream } from "@std/streams";
 import { runSchedule } from "./run.ts";
 
-// A terminal sends them to all processes of a command. The first of them decides what they mean.
+// A terminal signals the entire process group. Leave the handling to the parent.
 for (const signal of ["SIGINT", "SIGTERM"] as const) Deno.addSignalListener(signal, () => {});
-// Standard output is for answers.
+// Reserve stdout for results.
 const print = console.log;
 console.log = console.error;
 
@@ -18,7 +18,7 @@ async function answer(order: string): Promise<void> {
 const orders = Deno.stdin.readable.pipeThrough(new TextDecoderStream())
   .pipeThrough(new TextLineStream());
 for await (const order of orders) {
-  // Not awaited, so that the end of the input is noticed during a run. The next order comes after the answer.
+  // Do not await, so that EOF is noticed during a run. The parent sends one schedule at a time.
   answer(order);
 }
 Deno.exit();

@@ -1,4 +1,5 @@
-// Scans through whole nodes: what they ask of each other, and the same keys through every node, one of them older.
+// Tests multi-partition scans and polls: the peer requests that they send, and their results in
+// mixed-version and degraded clusters.
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
@@ -9,7 +10,7 @@ import type { SimNode } from "./sim_node.ts";
 
 const KEYS = Array.from({ length: 120 }, (_, i) => `k${String(i).padStart(3, "0")}`);
 
-// deno-lint-ignore no-explicit-any -- answers are looked into by name
+// deno-lint-ignore no-explicit-any -- responses are untyped JSON
 async function list(cluster: IdleCluster, node: SimNode, query: string): Promise<any> {
   const response = await cluster.fetch(node, `/keys?${query}`);
   assertEquals(response.status, 200);
@@ -21,7 +22,7 @@ async function keysOf(cluster: IdleCluster, node: SimNode, query: string): Promi
   return keys.map(({ key }: { key: string }) => key);
 }
 
-/** The kinds of the requests that a node sends others while `body` runs. */
+/** Returns the kinds of the page requests that `node` sends while `body` runs. */
 async function asked(node: SimNode, body: () => Promise<void>): Promise<number[]> {
   const { transport } = node.life!.running!.node;
   const request = transport.request.bind(transport);
@@ -55,7 +56,7 @@ Deno.test("a scan asks each node once, an older one for each partition, and find
       assertEquals(await keysOf(cluster, node, "reverse&start=k100"), KEYS.slice(100).reverse());
       assertEquals((await list(cluster, node, "countOnly")).count, KEYS.length);
     }
-    // What this node holds itself is read here.
+    // A stale scan reads local replicas without any peer request.
     const none = await asked(first, async () => {
       assertEquals(await keysOf(cluster, first, "consistency=stale"), KEYS);
     });
@@ -71,7 +72,7 @@ Deno.test("lists with a bound on their age ask each node once for the places of 
       await list(cluster, first, bounded);
       await cluster.run(100);
     });
-    // Two pages, since nothing was known to be fresh, and two looks.
+    // Expect two page requests, since no replica is known to be fresh, and two freshness probes.
     assertEquals(kinds, Array.from({ length: 4 }, () => RequestKind.JointPage));
     assertEquals(await asked(first, () => list(cluster, first, bounded)), []);
   });

@@ -1,14 +1,14 @@
-// The order of everything that happens in a simulation: one queue of events in virtual time. It must never
-// look at real time; a run is a function of its seed.
+// Discrete-event scheduler: a single queue of events in simulated time. It never reads real time,
+// so a run depends only on its seed.
 
 import { setImmediate } from "node:timers";
 import { assert } from "../../src/base/assert.ts";
 import type { TimerHandle } from "../../src/platform/ports.ts";
 
 /**
- * Runs all microtasks that are due, where V8 was started with --allow-natives-syntax (13 ns); undefined
- * where it was not. The other way, a turn of the real event loop after each event, gives the same order
- * at a hundred times the price.
+ * Runs all pending microtasks synchronously (13 ns). Undefined unless V8 was started with
+ * `--allow-natives-syntax`. The fallback, one turn of the real event loop per event, gives the same
+ * order but is about 100 times slower.
  */
 const drainNow: (() => void) | undefined = (() => {
   try {
@@ -18,31 +18,31 @@ const drainNow: (() => void) | undefined = (() => {
   }
 })();
 /**
- * Events between two turns of the real event loop, in which the runtime reports promises that were
- * rejected and not handled.
+ * Number of events between turns of the real event loop, in which the runtime reports unhandled
+ * rejections.
  */
 const EVENTS_PER_TURN = 512;
 
-/** Events within one moment; a node that does more is in a loop. */
+/** Maximum number of events at one simulated instant. More than this indicates a livelock. */
 const STANDING_EVENTS_MAX = 100_000;
 
-/** Resolves when every microtask that is due has run. */
+/** Resolves after all pending microtasks have run. */
 export function drainMicrotasks(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
-/** Whose code an event runs. Decides whether and when it may run. */
+/** The process that owns an event. It decides whether and when the event runs. */
 export interface EventOwner {
   enter(event: SimEvent): void;
 }
 
-/** Something that happens at a time; a handle to cancel it. */
+/** A scheduled callback, which is also the handle that cancels it. */
 export class SimEvent implements TimerHandle {
   readonly atMs: number;
-  /** Order of scheduling: events due at the same time run in it. */
+  /** Scheduling order, which breaks ties between events due at the same time. */
   readonly sequence: number;
   readonly owner: EventOwner | null;
-  /** Null once it has run or was cancelled. */
+  /** The callback, or null once the event has run or been cancelled. */
   callback: (() => void) | null;
 
   constructor(atMs: number, sequence: number, owner: EventOwner | null, callback: () => void) {
@@ -62,39 +62,39 @@ export class SimEvent implements TimerHandle {
 }
 
 /**
- * Time jumps from event to event. Between two events all microtasks run, so that code under test may
- * use promises freely as long as only events settle them.
+ * Advances simulated time from event to event. All microtasks run between two events, so code under
+ * test can use promises freely, provided that only simulated events settle them.
  */
 export class Scheduler {
   #nowMs = 0;
   #sequence = 0;
   readonly #heap: SimEvent[] = [];
-  /** Due now, in order; saves the heap the most frequent kind. */
+  /** FIFO queue of events due now. This most common case bypasses the heap. */
   #due: SimEvent[] = [];
   #dueHead = 0;
   #eventCount = 0;
-  /** Events since time last moved. */
+  /** Number of events since time last advanced. */
   #standingCount = 0;
-  /** Runs after each event and its microtasks; what it throws ends the run. */
+  /** Hook that runs after each event and its microtasks. If it throws, the run fails. */
   afterEvent: (() => void) | null = null;
 
-  /** True time of the simulation, in milliseconds from its start. */
+  /** Simulated time in milliseconds since the start, without any skew. */
   get nowMs(): number {
     return this.#nowMs;
   }
 
-  /** Events run so far; two runs of one seed agree on it. */
+  /** Number of events run so far. It is the same for every run of a seed. */
   get eventCount(): number {
     return this.#eventCount;
   }
 
-  /** Runs `callback` after `delayMs` of virtual time; 0 means after all that is due already. */
+  /** Runs `callback` after `delayMs`. With 0, it runs after the events that are already due. */
   schedule(delayMs: number, callback: () => void, owner: EventOwner | null = null): SimEvent {
     assert(delayMs >= 0, "a delay is not negative");
     return this.at(this.#nowMs + delayMs, callback, owner);
   }
 
-  /** Runs `callback` at a time that is not over yet. */
+  /** Runs `callback` at `atMs`, which must not be in the past. */
   at(atMs: number, callback: () => void, owner: EventOwner | null): SimEvent {
     const event = new SimEvent(atMs, this.#sequence++, owner, callback);
     if (atMs === this.#nowMs) this.#due.push(event);
@@ -102,7 +102,7 @@ export class Scheduler {
     return event;
   }
 
-  /** Lets `durationMs` of virtual time pass. */
+  /** Advances simulated time by `durationMs`. */
   async runFor(durationMs: number): Promise<void> {
     const untilMs = this.#nowMs + durationMs;
     await this.#run(untilMs, undefined);
@@ -110,15 +110,15 @@ export class Scheduler {
   }
 
   /**
-   * Runs until `condition` holds, tested after each event; throws, naming `what`, when it does not
-   * within `limitMs` of virtual time.
+   * Runs until `condition` holds, checking it after each event. Throws an error that includes
+   * `what` if it does not hold within `limitMs` of simulated time.
    */
   async runUntil(what: string, limitMs: number, condition: () => boolean): Promise<void> {
     const held = await this.#run(this.#nowMs + limitMs, condition);
     if (!held) throw new Error(`not within ${limitMs} ms: ${what}`);
   }
 
-  /** Runs until `promise` is settled and returns what it is settled with. */
+  /** Runs until `promise` settles, and returns its result. */
   async settle<T>(promise: Promise<T>, limitMs = 60_000): Promise<T> {
     let settled = false;
     const mark = () => settled = true;
@@ -127,10 +127,12 @@ export class Scheduler {
     return promise;
   }
 
-  /** Runs events until `condition` holds (true), or none is left up to `untilMs` (false). */
+  /**
+   * Runs events up to `untilMs`. Returns true as soon as `condition` holds, and otherwise false.
+   */
   #run(untilMs: number, condition: (() => boolean) | undefined): Promise<boolean> {
     return new Promise((resolve, reject) => {
-      // Always called by the real event loop, never from a microtask: only there can microtasks be drained.
+      // This must run as a macrotask, because microtasks cannot be drained from within a microtask.
       const turn = (afterFirst: boolean) => {
         try {
           if (afterFirst) this.afterEvent?.();
@@ -166,7 +168,7 @@ export class Scheduler {
     callback?.();
   }
 
-  /** Takes the next event up to `limitMs`. */
+  /** Removes and returns the next event that is due by `limitMs`. */
   #next(limitMs: number): SimEvent | undefined {
     const heap = this.#heap;
     while (heap.length > 0 && heap[0].callback === null) this.#pop();
@@ -198,7 +200,7 @@ export class Scheduler {
     heap[at] = event;
   }
 
-  /** Removes the first event. */
+  /** Removes the earliest event from the heap. */
   #pop(): void {
     const heap = this.#heap;
     const last = heap.pop();

@@ -1,6 +1,6 @@
-// Schedules that are kept as JSON, so that they stay the same when what is drawn for a seed changes: those that
-// once found a bug in the product, and those that once made the simulator cry wolf. Each file is named after
-// what it was.
+// Replays stored regression schedules. Those in `seeds/` exposed bugs in Pontoon, and those in
+// `false_alarms/` caused false positives in the simulator. They are stored as JSON so that changes
+// to schedule generation do not affect them.
 
 import { assertEquals } from "@std/assert";
 import { runSchedule } from "./run.ts";

@@ -1,29 +1,31 @@
-// Makes a failing schedule small: fewer faults, operations, nodes, partitions and less time, as long as it fails
-// in the same way. Every candidate is a whole run; nothing is assumed of what causes what.
+// Shrinks a failing schedule with delta debugging. It removes faults, operations, nodes, partitions
+// and time while the same invariant still fails. Each candidate is tested with a full run.
 
 import type { Fault, Target } from "./faults.ts";
 import { runSchedule } from "./run.ts";
 import type { SimOptions, SimSchedule, WorkloadMix } from "./schedule.ts";
 
 /**
- * A smaller schedule draws other delays, so that a fault which is still there may just miss: each candidate
- * is tried with so many seeds.
+ * Number of seeds tried per candidate. A smaller schedule draws different delays, so a relevant
+ * fault can miss its window under a single seed.
  */
 const SEEDS_TRIED = 3;
 const SEED_STRIDE = 1_000_003;
 
 export interface ShrinkOptions {
-  /** Runs at most. */
+  /** Maximum number of runs. */
   readonly runsMax: number;
-  /** True when there is no time left. */
+  /** Returns true when the time budget is exhausted. */
   readonly stopped: () => boolean;
-  /** Runs a schedule; says which invariant it broke. Default: a whole simulation. */
+  /** Runs a schedule and returns the violated invariant, if any. Defaults to a full simulation. */
   readonly run?: (schedule: SimSchedule) => Promise<string | undefined>;
-  /** Called with every smaller schedule. */
+  /** Callback for each smaller schedule that still fails. */
   readonly onProgress?: (schedule: SimSchedule, runs: number) => void;
 }
 
-/** The smallest schedule found that breaks `invariant`; the given one if there is none. */
+/**
+ * Returns the smallest schedule found that violates `invariant`, which may be `schedule` itself.
+ */
 export async function shrink(
   schedule: SimSchedule,
   invariant: string,
@@ -61,7 +63,7 @@ class Shrinker {
     }
   }
 
-  /** Keeps the candidate if it fails as it should. */
+  /** Adopts `candidate` and returns true if it violates the same invariant. */
   async #try(candidate: SimSchedule): Promise<boolean> {
     const { seed } = this.best;
     for (let i = 0; i < SEEDS_TRIED && !this.#exhausted; i++) {
@@ -94,7 +96,7 @@ class Shrinker {
     }
   }
 
-  /** Delta debugging (Zeller, Hildebrandt 2002): without ever smaller parts. */
+  /** Removes ever smaller runs of faults (delta debugging, Zeller and Hildebrandt 2002). */
   async #dropFaults(): Promise<void> {
     let size = Math.ceil(this.best.faults.length / 2);
     while (size >= 1 && this.best.faults.length > 0 && !this.#exhausted) {
@@ -159,7 +161,7 @@ class Shrinker {
     }
   }
 
-  /** Halves what has a duration. */
+  /** Repeatedly halves the duration of each fault. */
   async #shortenFaults(): Promise<void> {
     for (let i = 0; i < this.best.faults.length && !this.#exhausted; i++) {
       for (let again = true; again && !this.#exhausted;) {
@@ -184,7 +186,7 @@ function halved(fault: Fault): Fault | undefined {
   return undefined;
 }
 
-/** The fault in a cluster of `nodes` nodes; null where it has no meaning there. */
+/** Restricts `fault` to a cluster of `nodes` nodes. Returns null if it no longer applies. */
 function confined(fault: Fault, nodes: number): Fault | null {
   const fits = (target: Target) => typeof target !== "number" || target < nodes;
   if ("node" in fault && !fits(fault.node)) return null;

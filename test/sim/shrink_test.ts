@@ -1,8 +1,12 @@
+// Tests schedule shrinking with a fake runner.
+
 import { assert, assertEquals } from "@std/assert";
 import { drawSchedule, type SimSchedule } from "./schedule.ts";
 import { shrink } from "./shrink.ts";
 
-/** Fails as long as a crash of a low node is followed by a reset, and there is something to do. */
+/**
+ * Fake runner that fails if a crash precedes a reset and there are puts and at least 7 operations.
+ */
 function breaks({ faults, options }: SimSchedule): Promise<string | undefined> {
   const crash = faults.findIndex(({ kind }) => kind === "crash");
   const reset = faults.findLastIndex(({ kind }) => kind === "reset");

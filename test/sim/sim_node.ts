@@ -1,5 +1,6 @@
-// One simulated machine: a disk that outlives its processes, and the production node that runs on it, life
-// after life. Owns starting and ending lives; what a life does comes from src/node alone.
+// A simulated machine: a disk that survives restarts, and successive incarnations of the production
+// node running on it. This file starts, stops and crashes the process. The node's behaviour comes
+// entirely from `src/node`.
 
 import type { NodeConfig } from "../../src/node/config.ts";
 import { type RunningNode, runNode } from "../../src/run.ts";
@@ -20,12 +21,12 @@ import type { Recorder } from "./recorder.ts";
 import { simPolicy, withDefaultToken } from "./tokens.ts";
 import type { Trace } from "./trace.ts";
 
-/** Thrown through a node's code when its process ends itself. */
+/** Error thrown to unwind a node's code when its process exits. */
 export class ProcessEnded extends Error {
   override name = "ProcessEnded";
 }
 
-/** What a machine needs of the simulation. */
+/** The parts of the simulation that a machine uses. */
 export interface SimHost {
   readonly scheduler: Scheduler;
   readonly network: SimNetwork;
@@ -33,14 +34,14 @@ export interface SimHost {
   readonly trace: Trace;
   readonly recorder?: Recorder | undefined;
   readonly syncDelayMsMean: number;
-  /** Whether the nodes ask for tokens (tokens.ts). */
+  /** Whether nodes require bearer tokens. See `tokens.ts`. */
   readonly tokens?: boolean | undefined;
   readonly onLog?: (node: string, message: string, fields: Record<string, unknown>) => void;
-  /** A node ended itself, or threw. `expected`: a fault that was injected explains it. */
+  /** Reports that a node exited or threw. `expected` is true if an injected fault explains it. */
   onEnd(node: SimNode, reason: string, expected: boolean): void;
 }
 
-/** One life of the process. */
+/** One incarnation of the node's process. */
 export interface Life {
   readonly number: number;
   readonly incarnation: Incarnation;
@@ -61,17 +62,17 @@ export class SimNode {
   #slowUntilMs = 0;
   #slowMs = 0;
   #failNextSync: "any" | "unused" | undefined;
-  /** The machine loses power when an injected failure ends the process. */
+  /** Whether the machine also loses power when an injected failure terminates the process. */
   #powerGoesToo = false;
-  /** A write of the log is not where it should be, and no error told of it. */
+  /** A WAL write that silently landed at the wrong offset. */
   #misdirected: Misdirected | undefined;
   wallOffsetMs = 0;
   rate = 1;
-  /** Its disk was damaged: its replicas may find that they lost something. */
+  /** Whether the disk was corrupted, so that replicas may legitimately report data loss. */
   mayBeDamaged = false;
-  /** When it last took a member for suspect, as its log tells. */
+  /** Last time that the node logged a suspicion of another member. */
   lastSuspicionMs = -Infinity;
-  /** It is not coming back in this run, or has left the cluster. */
+  /** Whether the node has left the cluster or stays down for the rest of the run. */
   retired = false;
 
   constructor(host: SimHost, config: NodeConfig) {
@@ -86,7 +87,7 @@ export class SimNode {
     return new SimDisk(this.#diskOptions());
   }
 
-  /** Its disk becomes a copy of another machine's. The process must be down. */
+  /** Replaces the disk with a copy of another machine's disk. The process must be down. */
   copyDisk(original: SimNode): void {
     this.#disk = original.#disk.clone(this.#diskOptions());
   }
@@ -104,17 +105,17 @@ export class SimNode {
     return this.#config;
   }
 
-  /** The next life runs with these options instead. */
+  /** Changes the configuration for the next start. */
   reconfigure(changes: Partial<NodeConfig>): void {
     this.#config = { ...this.#config, ...changes };
   }
 
-  /** False for a machine that was not switched on yet. */
+  /** Whether the node has ever been started. */
   get hasStarted(): boolean {
     return this.#lives > 0;
   }
 
-  /** The life that runs or is paused, if any. */
+  /** The running or paused incarnation, if any. */
   get life(): Life | undefined {
     return this.#life;
   }
@@ -125,13 +126,13 @@ export class SimNode {
     return 0.05 + exponential + slow;
   }
 
-  // ----------------------------------------------------------------------------------------- lives
+  // ------------------------------------------------------------------------------------- lifecycle
 
   start(): void {
     if (this.#life !== undefined || this.retired) return;
     if (this.#misdirected !== undefined) {
-      // Without proof in the log a lost write looks like one that was never acknowledged: a machine whose
-      // disk did that is replaced, not trusted.
+      // If the durable mark does not cover the misdirected write, recovery cannot distinguish it
+      // from a write that was never acknowledged. Replace such a disk instead of trusting it.
       if (isProvenDurable(this.#disk, this.#misdirected)) this.mayBeDamaged = true;
       else this.#replaceDisk();
       this.#misdirected = undefined;
@@ -151,7 +152,7 @@ export class SimNode {
       stopping: false,
     };
     this.#life = life;
-    // What a process throws and does not catch ends it, as it does for real.
+    // An uncaught exception terminates the process, as in production.
     incarnation.onUncaught = (cause) => {
       if (cause instanceof ProcessEnded || incarnation.isDead) return;
       this.#end(life, `uncaught ${cause instanceof Error ? cause.stack : cause}`, false);
@@ -162,7 +163,7 @@ export class SimNode {
       const isSync = kind === "sync" || kind === "sync-directory";
       const wanted = this.#failNextSync;
       if (!isSync || wanted === undefined) return undefined;
-      // The next segment is begun as soon as the last one is in use.
+      // The newest segment is empty: it is preallocated as soon as the previous one is in use.
       if (wanted === "unused" && path !== this.#newestSegment()) return undefined;
       this.#failNextSync = undefined;
       return wanted === "any" ? "io" : "no-space";
@@ -205,7 +206,7 @@ export class SimNode {
     });
   }
 
-  /** Every file on its disk. */
+  /** Returns the content of every file on the disk, by path. */
   files(): Map<string, Uint8Array> {
     return this.#disk.dump();
   }
@@ -235,7 +236,7 @@ export class SimNode {
     this.#disk.crashProcess();
     if (expected && this.#powerGoesToo) this.powerCut(false);
     this.#powerGoesToo = false;
-    // So damaged that the node says to come back without its data: its operator does that.
+    // If the node's error tells the operator to discard the data directory, do that.
     const hopeless = this.mayBeDamaged && reason.includes("move the data directory away");
     if (hopeless) this.#replaceDisk();
     this.#host.onEnd(this, reason, expected || hopeless);
@@ -247,20 +248,20 @@ export class SimNode {
     if (this.#life === life) this.#life = undefined;
   }
 
-  /** As by SIGKILL: the page cache stays. */
+  /** Kills the process like SIGKILL. The page cache survives. */
   crash(): void {
     if (this.#life === undefined) return;
     this.#kill(this.#life, false);
     this.#disk.crashProcess();
   }
 
-  /** The machine loses power: a random part of what was not synced stays. */
+  /** Cuts the power. A random part of the unsynced data survives. */
   powerCut(silent: boolean): void {
     if (this.#life !== undefined) this.#kill(this.#life, silent);
     this.#disk.powerCut(this.#diskRandom);
   }
 
-  /** The machine comes back with an empty disk. */
+  /** Cuts the power and replaces the disk with an empty one. */
   wipe(): void {
     this.powerCut(false);
     this.#replaceDisk();
@@ -272,7 +273,7 @@ export class SimNode {
     this.#host.network.replaced(this.name);
   }
 
-  /** Puts `content` in place of a file's. The process must be down. */
+  /** Overwrites a file with `content`. The process must be down. */
   replaceFile(path: string, content: Uint8Array): void {
     const file = this.#disk.mount().open(path, { truncate: true });
     file.writeSync(content, 0);
@@ -281,14 +282,14 @@ export class SimNode {
     this.mayBeDamaged = true;
   }
 
-  /** Flips bits of what is durable. The process must be down. */
+  /** Flips bits in durable data. The process must be down. */
   rot(file: "log" | "snapshot", places: readonly number[]): void {
     const flipped = file === "log" ? rotLog(this.#disk, places) : rotSnapshots(this.#disk, places);
     this.#note(`rot at ${flipped.join(", ") || "nothing"}`);
     if (flipped.length > 0) this.mayBeDamaged = true;
   }
 
-  /** The next write of the log lands elsewhere. */
+  /** Makes the next WAL write land at the wrong offset. */
   misdirect(place: number): void {
     misdirectLogWrite(this.#disk, place, (misdirected, landing) => {
       this.#misdirected = misdirected;
@@ -297,7 +298,7 @@ export class SimNode {
     });
   }
 
-  /** Whether a misdirected write waits to be found, and would be. */
+  /** Whether the disk has a misdirected write that recovery must detect. */
   get hasProvableDamage(): boolean {
     return this.#misdirected !== undefined && isProvenDurable(this.#disk, this.#misdirected);
   }
@@ -306,7 +307,7 @@ export class SimNode {
     this.#host.trace.note(this.#host.scheduler.nowMs, this.name, what);
   }
 
-  /** A graceful stop; the process is gone when it is done. */
+  /** Stops the node gracefully and calls `done` once the process has exited. */
   stop(done: () => void): void {
     const life = this.#life;
     if (life?.running === undefined || life.stopping) return done();
@@ -329,14 +330,15 @@ export class SimNode {
   }
 
   /**
-   * Of a file or of a folder; `unused`: of the newest segment only. `power`: the machine goes down with the process.
+   * Fails the next file or directory sync. With `unused`, only a sync of the newest WAL segment
+   * fails. With `power`, the machine loses power when the failure terminates the process.
    */
   failNextSync(power: boolean, unused = false): void {
     this.#failNextSync = unused ? "unused" : "any";
     this.#powerGoesToo = power;
   }
 
-  /** Leaves room for `freeBytes` more. */
+  /** Limits the disk to `freeBytes` beyond its current usage. */
   limitSpace(freeBytes: number): void {
     this.#disk.quotaBytes = this.#disk.usedBytes() + freeBytes;
   }
@@ -355,7 +357,7 @@ export class SimNode {
     this.#life?.clock.setRate(rate);
   }
 
-  /** Ends what would still happen to it. */
+  /** Cancels pending and ongoing faults, except a wall clock offset. */
   healFaults(): void {
     this.#failNextSync = undefined;
     this.#slowUntilMs = 0;

@@ -1,5 +1,5 @@
-// Which nodes lead while a disk is slow: other nodes as long as theirs are quicker, and until it has been quick for a
-// while.
+// Tests leader placement with slow disks. Leadership moves to nodes with faster disks, and returns
+// only after the slow disk has been fast for a while.
 
 import { assert, assertEquals } from "@std/assert";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
@@ -14,7 +14,7 @@ function leads(cluster: IdleCluster, expected: Record<string, number>): Promise<
   );
 }
 
-/** Writes all the time, so that every disk is used. Returns how many writes were not answered in time. */
+/** Writes continuously so that every disk syncs. Returns the number of writes that timed out. */
 async function writeFor(cluster: IdleCluster, durationMs: number): Promise<number> {
   let late = 0;
   const endMs = cluster.scheduler.nowMs + durationMs;
@@ -42,7 +42,7 @@ Deno.test("a node whose disk is slow leads nothing until it was quick for a minu
     await leads(cluster, { n0: 3, n1: 0, n2: 3 });
     assertEquals([await troubles(cluster, 0), await troubles(cluster, 1)], [[], ["disk-slow"]]);
     assertEquals(await writeFor(cluster, SLOW_MS), 0, "no write waits for the slow disk");
-    // It is quick again, but not for long enough.
+    // The disk is fast again, but has not been for long enough.
     await writeFor(cluster, 30_000);
     assertEquals(cluster.leaderCounts(), { n0: 3, n1: 0, n2: 3 });
     assertEquals(await troubles(cluster, 1), ["disk-slow"]);

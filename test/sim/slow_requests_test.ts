@@ -1,5 +1,5 @@
-// The log of slow requests puts the blame where it belongs: on the disk, on the way to the followers, or on the
-// node that was forwarded to; each cause is made here and no other.
+// Tests that the slow request log attributes latency to the right cause: the disk, replication or
+// forwarding. Each test injects exactly one cause.
 
 import { assert, assertEquals } from "@std/assert";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
@@ -10,7 +10,7 @@ const DELAY_MS = 300;
 
 interface Line {
   readonly node: string;
-  // deno-lint-ignore no-explicit-any -- fields of a log line are looked into by name
+  // deno-lint-ignore no-explicit-any -- log fields are untyped
   readonly fields: any;
 }
 
@@ -30,7 +30,7 @@ function withLines(body: (cluster: IdleCluster, lines: Line[]) => Promise<void>)
   });
 }
 
-/** The leader of the only partition, and the others. */
+/** Returns the leader of the only partition, followed by the two followers. */
 function rolesIn(cluster: IdleCluster): [SimNode, SimNode, SimNode] {
   const leads = (node: SimNode) =>
     cluster.replicas([node]).some(({ kind, replica }) => kind === "data" && replica.isLeader);

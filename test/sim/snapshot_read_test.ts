@@ -1,4 +1,4 @@
-// Reads of several partitions through whole nodes: what they show was so at one moment, while others write.
+// Tests that multi-partition reads return a consistent snapshot during concurrent writes.
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";

@@ -1,5 +1,6 @@
-// Clients whose transactions span partitions: they read lists and append to them, under keys without a common tag. What
-// they saw is judged by the cycles of its dependencies: strictly serializable, or not.
+// Elle-style list-append workload for cross-partition transactions. Clients read and append to
+// lists whose keys share no hash tag. The history is checked for strict serializability by
+// searching for dependency cycles.
 
 import { checkTransactions, type TransactionEvent } from "../../checker/mod.ts";
 import type { ClientHost } from "./clients.ts";
@@ -36,12 +37,12 @@ export class Spreaders {
     for (let i = 0; i < listers; i++) this.#begin(() => this.#list());
   }
 
-  /** No new transactions. */
+  /** Stops starting new transactions. */
   stop(): void {
     this.#isStopped = true;
   }
 
-  /** Reads all lists once more, when all is calm. */
+  /** Reads all lists once more after the faults have healed. */
   conclude(): void {
     if ((this.#host.options.spreaders ?? 0) === 0) return;
     const steps = KEYS.map((key) => ["r", key, null] as const);
@@ -67,7 +68,10 @@ export class Spreaders {
     }
   }
 
-  /** Lists all keys as of one moment, time after time: each list is a transaction that reads (RULES 108, 109). */
+  /**
+   * Runs snapshot scans of all keys in a loop, and records each as a read-only transaction
+   * (invariants: consistent-cut, pinned-views).
+   */
   async #list(): Promise<void> {
     const random = this.#host.random.stream("listers");
     const steps = KEYS.map((key) => ["r", key, null] as const);
@@ -99,7 +103,7 @@ export class Spreaders {
     }
   }
 
-  /** Records one transaction, from its first attempt to its last answer. */
+  /** Runs and records one transaction, from its first attempt to its last response. */
   async #transact(steps: readonly Step[], attemptsMax: number): Promise<void> {
     const process = this.#processes++;
     const { scheduler, trace } = this.#host;
@@ -129,7 +133,8 @@ export class Spreaders {
       );
       if (result.kind === "decided") {
         const { status, body: text } = result.answer;
-        // Before the cluster's level allows them; and an attempt that lost its outcome with a session's.
+        // A 409 means that the feature level is too low, or that an earlier attempt's result was
+        // lost.
         if (status === 409) break;
         if (status !== 200) throw new Error(`/txn: ${status}: ${text}`);
         this.#events.push({ type: "ok", process, value: answered(steps, text) as never });
@@ -142,7 +147,7 @@ export class Spreaders {
     this.#events.push({ type: isUnknown ? "info" : "fail", process });
   }
 
-  /** In words, what no strictly serializable store would have shown. */
+  /** Describes the strict serializability anomalies in the history, or returns undefined. */
   findFlaw(): string | undefined {
     if (this.#events.length === 0) return undefined;
     const verdict = checkTransactions(this.#events, { model: "list-append", examplesMax: 1 });
@@ -153,7 +158,7 @@ export class Spreaders {
   }
 }
 
-/** The steps with what was read; a replay may not remember it. */
+/** Returns the steps with their read results. Omits reads whose value a replayed response lacks. */
 function answered(steps: readonly Step[], text: string): Step[] {
   const { results } = JSON.parse(text);
   return steps.flatMap((step, i): Step[] => {

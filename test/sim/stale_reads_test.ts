@@ -1,5 +1,6 @@
-// Stale reads on a simulated cluster: never older than they may be, though a node is cut off or a deposed
-// leader goes on; and never older than what a session has seen (docs/reference/http-api.md, Stale reads).
+// Tests stale reads. They must respect their staleness bound, even on a partitioned replica or a
+// deposed leader, and never be older than what their session has seen.
+// See `docs/reference/http-api.md`.
 
 import { assert, assertEquals } from "@std/assert";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
@@ -11,7 +12,7 @@ const PARTITION = 1;
 interface Read {
   readonly status: number;
   readonly value: string;
-  /** The replica's own state, or the leader's. */
+  /** Whether the replica served the read locally instead of falling back to the leader. */
   readonly local: boolean;
   readonly ageMs: number | undefined;
   readonly index: number;
@@ -37,7 +38,7 @@ async function read(
   };
 }
 
-/** Puts a value; returns the index at which it was applied. */
+/** Puts a value and returns the index at which it was applied. */
 async function put(cluster: IdleCluster, node: SimNode, value: string): Promise<number> {
   const response = await cluster.fetch(node, "/key/k", { method: "PUT", body: value });
   assert(response.ok, `${response.status}`);
@@ -48,12 +49,12 @@ function isLeader(node: SimNode): boolean {
   return node.life!.running!.node.hosting!.data(PARTITION)!.replica.isLeader;
 }
 
-Deno.test("a cut-off replica answers stale reads without a bound, and no others", async () => {
+Deno.test("a partitioned replica serves unbounded stale reads but rejects bounded ones", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const leader = cluster.nodes.find(isLeader)!;
     const [cut, other] = cluster.nodes.filter((node) => node !== leader);
     await put(cluster, leader, "1");
-    // The first read asks the leader, and begins to keep the replica fresh.
+    // The first read falls back to the leader and starts the replica's freshness probes.
     assertEquals((await read(cluster, cut, "&maxStaleness=300")).local, false);
     await cluster.run(500);
     const fresh = await read(cluster, cut, "&maxStaleness=300");
@@ -70,7 +71,7 @@ Deno.test("a cut-off replica answers stale reads without a bound, and no others"
   });
 });
 
-Deno.test("a deposed leader in a minority makes nothing look fresh", async () => {
+Deno.test("a deposed leader in a minority rejects bounded stale reads", async () => {
   await withIdleCluster({ nodes: 5, partitions: 1 }, async (cluster) => {
     const replicas = cluster.nodes.filter((node) =>
       node.life!.running!.node.hosting!.data(PARTITION) !== undefined
@@ -83,13 +84,14 @@ Deno.test("a deposed leader in a minority makes nothing look fresh", async () =>
     assertEquals((await read(cluster, leader, "&maxStaleness=300")).local, true);
     cluster.network.partition([leader.name], others);
     await cluster.run(310);
-    // It still believes that it leads; what it has was not confirmed for longer than allowed.
+    // The node still believes that it leads, but its last quorum confirmation is older than the
+    // bound.
     const answer = await read(cluster, leader, "&maxStaleness=300");
     assertEquals(answer.status, 503);
   });
 });
 
-Deno.test("a session's reads are never behind its writes, and never run back", async () => {
+Deno.test("stale reads in a session are monotonic and see the session's writes", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const random = new SeededRandom(7);
     let seen = 0;
@@ -107,15 +109,15 @@ Deno.test("a session's reads are never behind its writes, and never run back", a
         await cluster.run(random.int(5));
       }
     }
-    assert(local > 20, `${local} of 120 were answered where they were asked`);
+    assert(local > 20, `only ${local} of 120 reads were served locally`);
   });
 });
 
-Deno.test("no answer is older than it says, under a load of writes", async () => {
+Deno.test("stale reads under write load are never older than their reported staleness", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const { scheduler } = cluster;
     const random = new SeededRandom(11);
-    /** When each value was acknowledged. */
+    /** Acknowledgement time of each value. */
     const acknowledgedMs: number[] = [];
     for (let i = 0; i < 150; i++) {
       await put(cluster, cluster.nodes[random.int(3)], String(i));
@@ -129,9 +131,9 @@ Deno.test("no answer is older than it says, under a load of writes", async () =>
       if (answer.status !== 200) continue;
       const ageMs = answer.local ? answer.ageMs! : 0;
       assert(ageMs <= 60);
-      // Everything acknowledged this long before the read began is in it.
+      // The read must include every write acknowledged at least `ageMs` before it started.
       const due = acknowledgedMs.findLastIndex((atMs) => atMs <= startMs - ageMs);
-      assert(Number(answer.value) >= due, `${answer.value}, though ${due} was ${ageMs} ms old`);
+      assert(Number(answer.value) >= due, `read ${answer.value}, but ${due} was acknowledged at least ${ageMs} ms earlier`);
     }
   });
 });

@@ -1,14 +1,14 @@
-// How a simulated cluster stands, as its nodes tell from within: for a run that has to know whether it may go on, and
-// for those who have to find out why it can't. Looks only.
+// Read-only queries of a simulated cluster's internal state, used for a run's liveness conditions
+// and for diagnostics when a run is stuck.
 
 import type { LogIndex, PartitionId } from "../../src/base/ids.ts";
 import type { Hosted } from "../../src/node/hosting/group.ts";
 import type { SimNode } from "./sim_node.ts";
 
-/** A replica that runs, not a damaged one. */
+/** A hosted replica that is not damaged. */
 export type RunningReplica = Exclude<Hosted, { kind: "damaged" }>;
 
-/** Whether the cluster is still carrying moves out, or has damaged replicas to replace, a few at a time. */
+/** Returns whether any replica move is in progress or any damaged replica awaits replacement. */
 export function isMoving(nodes: readonly SimNode[]): boolean {
   return nodes.some(({ life }) => {
     const running = life?.running?.node;
@@ -18,7 +18,7 @@ export function isMoving(nodes: readonly SimNode[]): boolean {
   });
 }
 
-/** How far each partition is committed, as far as any node knows. */
+/** Returns the highest commit index that any replica knows, by partition. */
 export function committed(nodes: readonly SimNode[]): Map<PartitionId, LogIndex> {
   const indexes = new Map<PartitionId, LogIndex>();
   for (const { partition, replica } of replicasOf(nodes)) {
@@ -27,7 +27,7 @@ export function committed(nodes: readonly SimNode[]): Map<PartitionId, LogIndex>
   return indexes;
 }
 
-/** Whether every replica has applied its partition's log up to where `indexes` says. */
+/** Returns whether every replica has applied its partition's log up to the index in `indexes`. */
 export function haveApplied(
   nodes: readonly SimNode[],
   indexes: ReadonlyMap<PartitionId, LogIndex>,
@@ -37,13 +37,13 @@ export function haveApplied(
   );
 }
 
-/** Of all nodes that run. */
+/** Returns the undamaged replicas of all running nodes. */
 export function replicasOf(nodes: readonly SimNode[]): RunningReplica[] {
   return nodes.flatMap(({ life }) => [...life?.running?.node.hosting?.all() ?? []])
     .filter((hosted): hosted is RunningReplica => hosted.kind !== "damaged");
 }
 
-/** Where a leader's configuration is not what its map says, though nothing moves. */
+/** Describes a partition with no move in progress whose leader's voters differ from the map. */
 export function disagreement(nodes: readonly SimNode[]): string | undefined {
   for (const { name, life } of nodes) {
     const running = life?.running?.node;
@@ -61,7 +61,7 @@ export function disagreement(nodes: readonly SimNode[]): string | undefined {
   return undefined;
 }
 
-/** A partition that none of the nodes that run leads. */
+/** Returns a partition that has no leader among the running nodes, if there is one. */
 export function leaderless(nodes: readonly SimNode[]): PartitionId | undefined {
   const groups = new Map<PartitionId, boolean>();
   for (const { life } of nodes) {
@@ -74,7 +74,9 @@ export function leaderless(nodes: readonly SimNode[]): PartitionId | undefined {
   return undefined;
 }
 
-/** Keys that a transaction over several partitions keeps locked somewhere; undefined if there are none. */
+/**
+ * Describes keys locked by a cross-partition transaction, or returns undefined if there are none.
+ */
 export function lockedKeys(nodes: readonly SimNode[]): string | undefined {
   for (const hosted of replicasOf(nodes)) {
     if (hosted.kind !== "data") continue;
@@ -84,7 +86,7 @@ export function lockedKeys(nodes: readonly SimNode[]): string | undefined {
   return undefined;
 }
 
-/** Role, term, commit and applied of a node's replicas, for those who have to find out why it is stuck. */
+/** Formats the role, term, commit index and applied index of each replica on a node. */
 export function describeNode({ name, life }: SimNode): string {
   const running = life?.running;
   if (running === undefined) return `${name} does not run`;

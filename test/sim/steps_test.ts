@@ -1,5 +1,6 @@
-// Steps of partition time: wall clocks that were ten minutes behind are put right, and then the leader dies. The next one
-// brings partition time forward by as much (RULES 18, 38), and neither a retried write nor a lock may notice.
+// Tests a forward jump of partition time. All wall clocks move ten minutes forward and the leader
+// crashes, so the next leader advances partition time by that much. Idempotency records and locks
+// must not expire because of it (invariants: partition-time, steady-time).
 
 import { assertEquals } from "@std/assert";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
@@ -13,7 +14,7 @@ function leaderOf(cluster: IdleCluster): SimNode {
   )!;
 }
 
-/** Ends the leader's process; resolves when another one leads and the old one is back. */
+/** Crashes the leader, restarts it after 2 s and waits for the cluster to settle. */
 async function killLeader(cluster: IdleCluster): Promise<void> {
   const leader = leaderOf(cluster);
   leader.crash();

@@ -1,5 +1,5 @@
-// Calls of simulated clients that travel with others in a POST /calls: the others are of no history. Each attempt may go
-// the other way, as the SDK's do.
+// Wraps a simulated client's call in a `POST /calls` request batch, with filler calls that are not
+// recorded in the history. As in the SDK, each attempt of a call may be sent batched or alone.
 
 import type { Attempt, HttpCall } from "./http_client.ts";
 import type { SeededRandom } from "./random.ts";
@@ -9,13 +9,13 @@ const OTHERS_MAX = 8;
 const OTHER_KEYS = 20;
 const PLACE = /^(\w+);seq=(\d+);ack=(\d+)/;
 
-/** A request that carries a call, and what became of that. */
+/** A batch request that wraps one call, and a function that extracts that call's result. */
 export interface Travelling {
   readonly call: HttpCall;
   attemptOf(attempt: Attempt): Attempt;
 }
 
-/** `call` is a read, or a write at a place of a session. */
+/** Wraps a read or a session write in a request batch. */
 export function together(
   { method, path, headers, body }: HttpCall,
   random: SeededRandom,

@@ -1,4 +1,4 @@
-// The tokens of a simulated cluster that asks for them. A token's secret is its name.
+// Bearer tokens for simulations with authentication enabled. Each token's secret is its name.
 
 import { utf8Bytes } from "../../src/base/bytes.ts";
 import { type AccessPolicy, TokenTable } from "../../src/http/access/mod.ts";
@@ -21,7 +21,7 @@ export function simPolicy(): AccessPolicy {
   return { tokens: () => table, hosts: [], corsOrigins: [] };
 }
 
-/** Gives the token `root` to every request that has no token. */
+/** Wraps `handler` to authenticate requests that have no bearer token as `root`. */
 export function withDefaultToken(handler: HttpHandler): HttpHandler {
   return (request, ...rest) => {
     if (!request.headers.has("authorization")) request.headers.set("authorization", "Bearer root");

@@ -1,7 +1,7 @@
-// A running hash of everything that happens in a run, and its last lines in words. Two runs of one seed
-// must agree on the hash; a difference means that something reached past the ports.
+// Running hash and recent log of all events in a run. Two runs of a seed must have the same hash. A
+// difference means that some code bypassed the platform ports and was nondeterministic.
 
-/** Lines kept for a report. */
+/** Maximum number of lines kept for a report. The older half is dropped at the limit. */
 const LINES_MAX = 20_000;
 
 export class Trace {
@@ -14,7 +14,7 @@ export class Trace {
     this.#keepLines = keepLines;
   }
 
-  /** Takes in one line of what happened. */
+  /** Adds an event to the hash and, if lines are kept, to the log. */
   note(nowMs: number, who: string, what: string): void {
     this.#mix(nowMs * 1000);
     for (let i = 0; i < who.length; i++) this.#mix(who.charCodeAt(i));
@@ -24,7 +24,7 @@ export class Trace {
     if (this.#lines.length > LINES_MAX) this.#lines = this.#lines.slice(LINES_MAX / 2);
   }
 
-  /** Takes in numbers that say where the run is. */
+  /** Adds two numbers, such as the time and the event count, to the hash only. */
   mark(a: number, b: number): void {
     this.#mix(a * 1000);
     this.#mix(b);

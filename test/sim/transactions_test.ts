@@ -1,10 +1,11 @@
-// Transactions over several partitions on whole nodes: done everywhere or nowhere, whoever dies, and no key stays locked.
+// Tests that cross-partition transactions are atomic and release their locks, even when the
+// coordinator crashes.
 
 import { assert, assertEquals } from "@std/assert";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
 import type { SimNode } from "./sim_node.ts";
 
-/** Keys of as many partitions. */
+/** Returns `count` keys, each in a different partition. */
 function spreadKeys(cluster: IdleCluster, count: number): string[] {
   const { api } = cluster.nodes[0].life!.running!.node;
   const keys = new Map<number, string>();
@@ -22,7 +23,7 @@ function leaderOf(cluster: IdleCluster, key: string): SimNode {
   )!;
 }
 
-/** What the replicas that run keep of transactions. */
+/** Yields the transaction state of every running data replica. */
 function* keptBy(cluster: IdleCluster) {
   for (const { life } of cluster.nodes) {
     for (const hosted of life?.running?.node.hosting.all() ?? []) {
@@ -112,7 +113,7 @@ Deno.test("when the coordinator dies between any two steps, the others end it wi
       });
       await cluster.run(killAfterMs);
       coordinator.crash();
-      // What was on its way arrives; then each lock has two seconds.
+      // Let messages in flight arrive before the two-second limit starts.
       await cluster.run(20);
       await cluster.until("no key is locked", 2000, () => lockedCount(cluster) === 0);
       const values = await valuesOf(cluster, other, keys);

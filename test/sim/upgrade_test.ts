@@ -1,6 +1,6 @@
-// A rolling upgrade: whole nodes of a program that knows one feature level more come in one by one, under writes,
-// and one goes back. The cluster's level rises when an operator says so or the last upgrade is long enough ago, and
-// no node ever meets an entry that it does not know: the nodes here end themselves if one does.
+// Tests rolling upgrades and rollbacks between two feature levels. The cluster's level rises on an
+// operator's request, or automatically some time after the last upgrade. No node may receive an
+// entry that it does not support. A node that did would exit and fail the test.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { Level, NEWEST_LEVEL } from "../../src/base/levels.ts";
@@ -13,7 +13,7 @@ const OLD: ProtocolVersions = { oldest: 1, newest: Level.First };
 const NEW: ProtocolVersions = { oldest: 1, newest: Level.Levels };
 const HOUR_MS = 3_600_000;
 
-/** Versions of the links that a node dialled, ascending by the other node's name. */
+/** Returns the protocol versions of the links that `node` dialled, sorted by peer name. */
 function versionsOf(cluster: IdleCluster, node: SimNode): (number | null)[] {
   const { transport } = node.life!.running!.node;
   const names = new Map(cluster.view(node).members.map(({ nodeId, name }) => [nodeId, name]));
@@ -36,7 +36,7 @@ async function stop(cluster: IdleCluster, node: SimNode): Promise<void> {
   await cluster.until(`${node.name} has stopped`, 20_000, () => stopped);
 }
 
-/** Stops a node gracefully and starts it as another program on the same disk. */
+/** Stops a node gracefully and restarts it on the same disk with other protocol versions. */
 async function replace(
   cluster: IdleCluster,
   node: SimNode,
@@ -48,7 +48,7 @@ async function replace(
   await isReady(cluster, node);
 }
 
-/** Writes and reads through every node, each a key of its own. */
+/** Writes keys through every node, then reads one of each node's keys through every node. */
 async function use(cluster: IdleCluster, round: number): Promise<void> {
   for (const node of cluster.nodes) {
     for (let i = 0; i < 8; i++) {
@@ -69,7 +69,7 @@ function levelOf(cluster: IdleCluster, node: SimNode): LevelView {
   return cluster.view(node).featureLevel;
 }
 
-/** Waits until every data partition's every replica has `level`, by its own log. */
+/** Waits until every data replica has applied feature level `level`. */
 async function allAt(cluster: IdleCluster, level: number): Promise<void> {
   await cluster.until(
     `all replicas are at level ${level}`,
@@ -150,7 +150,7 @@ Deno.test("the level rises at an operator's word, for sleeping groups too, and t
     assertEquals(levelOf(cluster, n2), { level: 2, newest: 2, heldBackBy: [] });
     assertEquals((await raise()).status, 200, "once more changes nothing");
 
-    // A node that is started with the old program finds a log that it does not know; a new one finds no link.
+    // A new node that runs the old version cannot establish a link, so it never joins.
     const stranger = cluster.join("n3");
     await cluster.run(5000);
     assertEquals(stranger.life?.running?.node.api.cluster().members, []);
@@ -189,7 +189,8 @@ Deno.test("a new cluster begins at the level that all of its first nodes know", 
       });
     }
     await allAt(cluster, NEWEST_LEVEL);
-    // It is in no entry: a restart and a new member have it from the genesis record and from a snapshot.
+    // No log entry holds this level. A restarted node gets it from the genesis record, and a new
+    // member from a snapshot.
     await cluster.settle();
     const [n0] = cluster.nodes;
     n0.crash();

@@ -1,5 +1,5 @@
-// Clients that watch a prefix: from node to node, breaking off now and then, resuming where they were. What
-// each connection told is kept by partition, for the checker's judge of watch streams.
+// Watch workload. Clients watch a prefix, disconnect at random and resume on a random node. The
+// events of each connection are recorded by partition for the checker's `checkWatch`.
 
 import type { WatchedEvent, WatchPosition } from "../../checker/mod.ts";
 import { EventParser, type StreamEvent } from "../../chaos/workloads/event_stream.ts";
@@ -9,13 +9,13 @@ import type { SeededRandom } from "./random.ts";
 
 const CONNECTION_MS = [100, 1500] as const;
 const PAUSE_MS = 50;
-/** Of the places where a connection could break in the middle of what was sent together. */
+/** Probability of disconnecting at each fragment boundary within a chunk written by the server. */
 const TEAR_CHANCE = 0.2;
 
-/** What a watcher was told of one partition, up to a mark of progress or the end of a connection. */
+/** Events that a watcher received for one partition, up to a progress event or a disconnect. */
 export interface ToldSession {
   readonly connection: number;
-  /** Where a watch without a cursor began. */
+  /** Start position, set only for a watch opened without a cursor. */
   after?: WatchPosition;
   readonly events: WatchedEvent[];
   through?: number;
@@ -23,7 +23,7 @@ export interface ToldSession {
 
 export class Watcher {
   readonly prefix: string;
-  /** By partition, in the order of time. */
+  /** Received events by partition, in chronological order. */
   readonly sessions = new Map<number, ToldSession[]>();
   readonly #name: string;
   readonly #host: ReaderHost;
@@ -43,7 +43,7 @@ export class Watcher {
     this.#http = new HttpClient(host.scheduler, this.#random);
   }
 
-  /** Whether it has come to its end. */
+  /** Whether the watcher has stopped. */
   get isOver(): boolean {
     return this.#isOver;
   }
@@ -53,10 +53,10 @@ export class Watcher {
     this.#stream?.close();
   }
 
-  /** How far it was told everything about a partition. */
+  /** Returns the highest revision of `partition` that the watcher has reached. */
   reached(partition: number): number {
     const sessions = this.sessions.get(partition) ?? [];
-    // A mark stays below a revision that may have further events, though one of them was told before.
+    // A progress event can trail the last change event if that revision may have more events.
     return Math.max(
       0,
       ...sessions.map(({ after, events, through }) => {
@@ -89,7 +89,7 @@ export class Watcher {
     if (this.#stopped) return stream.close();
     if (stream.status !== 200) {
       stream.close();
-      // The history is kept for far longer than a run, and the cursor is the cluster's own.
+      // No 4xx is expected: the history outlasts the run, and the cursor came from this cluster.
       if (stream.status < 500) {
         this.#host.onViolation(`a watch behind ${resumed} was refused with ${stream.status}`);
       }
@@ -106,7 +106,7 @@ export class Watcher {
         trace.note(scheduler.nowMs, this.#name, `${node.name} ${event.event} ${event.data}`);
         this.#take(event);
       }
-      // What a connection delivers before it breaks may end anywhere in what was sent together.
+      // A connection can break in the middle of a chunk.
       if (stream.isMidway && this.#random.chance(TEAR_CHANCE)) stream.close();
     }
     timer.cancel();
@@ -123,7 +123,7 @@ export class Watcher {
     if (event === "progress") {
       for (const [partition, index] of Object.entries<number>(fields.applied)) {
         const session = this.#session(Number(partition));
-        // The first mark of a watch without a cursor says where it begins.
+        // The first progress event of a watch without a cursor gives its start position.
         if (isFirst) session.after = { revision: index, subIndex: Infinity };
         else session.through = index;
       }
@@ -131,7 +131,8 @@ export class Watcher {
     if (event !== "put" && event !== "delete" && event !== "expire") return;
     const { partition, key, revision, value } = fields;
     let session = this.#session(partition);
-    // What follows a mark of progress must be behind it, which the check sees between two sessions.
+    // Start a new session after a progress event, so that the checker verifies that later events
+    // follow it.
     if (session.through !== undefined) session = this.#begin(partition);
     session.events.push({
       kind: event,
@@ -155,7 +156,9 @@ export class Watcher {
   }
 }
 
-/** The watchers of a run: of the plain keys, and of those that expire. */
+/**
+ * Creates the watchers of a run. If the workload has TTLs, every second one watches expiring keys.
+ */
 export function newWatchers(host: ReaderHost): Watcher[] {
   const { readers, mix } = host.options;
   return Array.from({ length: readers?.watchers ?? 0 }, (_, i) => {

@@ -1,5 +1,5 @@
-// Queues of jobs at the door for clients of Redis, a list and a stream, while leaders die: each job is given to one worker, or
-// its answer is known to be lost, and none goes missing.
+// Tests Redis job queues, on a list and on a stream, while leaders crash. Each job must be
+// delivered to exactly one worker, unless the reply had an unknown outcome, and no job may be lost.
 
 import { assert, assertEquals } from "@std/assert";
 import { ServerError } from "../../src/redis/protocol/reply_parser.ts";
@@ -11,16 +11,16 @@ import type { SimNode } from "./sim_node.ts";
 
 const JOBS = 80;
 const PUSHED_AT_ONCE = 5;
-/** Longer structures than this are long values. */
+/** Size above which a collection is stored as a large collection. */
 const DOCUMENT_BYTES = 1000;
 const PATIENCE_MS = 5000;
 
-/** Nothing was done, and nothing will be. */
+/** Returns whether `error` means that the command definitely had no effect. */
 function isRefusal(error: unknown): boolean {
   return error instanceof ServerError && /^(TRYAGAIN|CLUSTERDOWN)/.test(error.message);
 }
 
-/** A program that speaks to one node, and connects again when that comes back. */
+/** A Redis client that uses one node and reconnects after a failure. */
 class User {
   readonly #cluster: IdleCluster;
   readonly #process: Incarnation;
@@ -41,7 +41,10 @@ class User {
     return new Promise((resolve) => this.#process.schedule(durationMs, resolve));
   }
 
-  /** The reply, errors included; `refused` if it was not done, `unknown` if that can't be told. */
+  /**
+   * Returns the reply or error, `refused` if the command had no effect, or `unknown` if it may
+   * have.
+   */
   async ask(...words: (string | number)[]): Promise<unknown> {
     try {
       this.#client ??= await this.#connect();
@@ -70,11 +73,11 @@ class User {
   }
 }
 
-/** How one kind of queue is used, by a worker of this name. */
+/** The operations of one kind of queue. */
 interface Queue {
   push(user: User, job: string): Promise<unknown>;
   take(user: User, worker: string): Promise<unknown>;
-  /** Jobs that were taken, as the cluster knows it. */
+  /** Returns the jobs that the cluster has recorded as taken. */
   taken(user: User): Promise<unknown>;
 }
 
@@ -120,7 +123,7 @@ for (const [kind, queue] of Object.entries(QUEUES)) {
         if (kind === "stream") {
           const make = ["XGROUP", "CREATE", "{q}events", "workers", 0, "MKSTREAM"];
           let made: unknown;
-          // An error says that it is there already.
+          // Any other error means that the group already exists.
           do made = await boss.ask(...make); while (made === "refused" || made === "unknown");
         }
         for (let i = 0; i < JOBS; i += PUSHED_AT_ONCE) {

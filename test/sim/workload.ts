@@ -1,5 +1,5 @@
-// What clients ask for: operations drawn by a seed's mix, as HTTP requests and in the checker's terms. Owns
-// the translation between the two; sends nothing.
+// Generates the main workload's operations from a seed's mix, and translates between HTTP messages
+// and the checker's inputs and outputs. `clients.ts` sends the requests.
 
 import type { KvInput, KvOutput, TxnInput, TxnOutput } from "../../checker/mod.ts";
 import type { TxnCompare, TxnStep, TxnStepResult } from "../../checker/mod.ts";
@@ -7,15 +7,15 @@ import { ACCOUNTS, type Teller } from "./bank.ts";
 import type { SeededRandom } from "./random.ts";
 import type { SimOptions, WorkloadMix } from "./schedule.ts";
 
-/** Which history an operation belongs to, and so which model judges it. */
+/** The history that an operation belongs to, which selects the model that checks it. */
 export type HistoryName = "kv" | "txn";
 
-/** One call, whatever the number of attempts. */
+/** One logical call, which may take several attempts. */
 export interface PlannedCall {
   readonly history: HistoryName;
   readonly input: KvInput | TxnInput;
   readonly isRead: boolean;
-  /** Time to live that a put or a touch asks for, milliseconds. */
+  /** TTL requested by a put or touch. */
   readonly ttlMs: number | undefined;
   readonly method: string;
   /** Path and query. */
@@ -24,14 +24,14 @@ export interface PlannedCall {
   readonly body: string | undefined;
 }
 
-/** A decided answer. */
+/** An HTTP response with a definite result. */
 export interface Answer {
   readonly status: number;
   readonly headers: Headers;
   readonly body: string;
 }
 
-/** Keys of one partition, for transactions. */
+/** Transaction keys. Their hash tag puts them in one partition. */
 export const TXN_KEYS = ["{t}a", "{t}b", "{t}c"];
 const EXPIRING_KEYS = 2;
 
@@ -47,7 +47,7 @@ export class Workload {
     this.#kinds = Object.entries(options.mix) as [keyof WorkloadMix, number][];
   }
 
-  /** The next call of a client that has seen `revisions` of keys. */
+  /** Generates the next call of a client, given the key revisions that it has seen. */
   draw(revisions: ReadonlyMap<string, number>, teller: Teller): PlannedCall {
     const kind = this.#kind();
     if (kind === "bank") return txnCall(teller.next(this.#random));
@@ -57,7 +57,7 @@ export class Workload {
     return this.#single("kv", kind, key, revisions);
   }
 
-  /** Keys that any call may have written, for the reads that end a run. */
+  /** Returns every key that the workload may write, for the final reads. */
   allKeys(): { readonly history: HistoryName; readonly key: string }[] {
     const keys = Array.from({ length: this.#options.keys }, (_, i) => `k${i}`);
     if (this.#options.mix.ttl > 0) {
@@ -191,7 +191,7 @@ const METHODS: Readonly<Record<KvInput["f"], string>> = {
   touch: "POST",
 };
 
-/** A linearizable read. */
+/** Returns a linearizable read of `key`. */
 export function readCall(history: HistoryName, key: string): PlannedCall {
   return keyCall(history, { f: "get", key });
 }
@@ -225,10 +225,10 @@ function keyCall(history: HistoryName, input: KvInput, ttlMs?: number): PlannedC
   };
 }
 
-/** The revision; with the form of the answer and the cluster from feature level ClusterMarks on. */
+/** An ETag: the revision, plus the format and cluster ID from feature level `ClusterMarks`. */
 const ENTITY_TAG = /^"(\d+)(?:\.json\.[0-9a-f]{8})?"$/;
 
-/** What an answer says in the checker's terms, or in words what is wrong with it. */
+/** Converts a response to the checker's output, or returns an error string if it is invalid. */
 export function outputOf(call: PlannedCall, answer: Answer): KvOutput | TxnOutput | string {
   const { status, headers, body } = answer;
   if (call.input.f === "txn") return status === 200 ? txnOutput(body) : `txn: ${status}: ${body}`;
@@ -257,7 +257,7 @@ function txnOutput(body: string): TxnOutput {
   const stepResult = (step: StepAnswer): TxnStepResult => {
     if (step.op === "put") return { created: step.created };
     if (step.op === "delete") return { deleted: step.deleted };
-    // A replay tells no values.
+    // A replayed response carries no values.
     if (step.record === undefined) return { revision: step.revision };
     if (step.record === null) return { found: false };
     return { found: true, value: step.record.value, revision: step.revision };

@@ -1,5 +1,8 @@
-// What answers mean in terms of the log, seen at the replica that gives them: a read sees all that was committed
-// before it began; a refused proposal is never applied; an applied one is the entry it is told to be.
+// Checks a replica's results against the log:
+// - A read sees every entry committed before the read started.
+// - A rejected proposal is never applied.
+// - An applied proposal is in the entry at the reported index.
+// - A read never returns an expired key.
 
 import { bytesFromLatin1, latin1FromBytes } from "../../../src/base/bytes.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
@@ -11,7 +14,7 @@ import { Violation } from "./violation.ts";
 
 const READ = "a read sees what was committed before it";
 
-/** Proposals of one and the same content, by all nodes. */
+/** Counts of identical proposals across all nodes. */
 interface Tally {
   proposed: number;
   refused: number;
@@ -21,7 +24,7 @@ interface Tally {
 export class Answers {
   readonly #tallies = new Map<string, Tally>();
 
-  /** Sees the proposals and reads of one replica. */
+  /** Intercepts the proposals and reads of one replica. */
   tap(watched: Watched, hosted: Hosted): void {
     if (hosted.kind === "damaged") return;
     this.#tapProposals(watched);
@@ -44,7 +47,7 @@ export class Answers {
     };
     const proposeMany = replica.proposeMany.bind(replica);
     replica.proposeMany = (proposal) => {
-      // Single ones have come this way from `propose`.
+      // A single proposal arrives here through `propose`, which has already counted it.
       if (proposal.count === 0) return proposeMany(proposal);
       const contents: string[] = [];
       const change = new ChangeCursor(proposal.data);
@@ -81,7 +84,7 @@ export class Answers {
     return tally;
   }
 
-  /** The entry was applied for the first time anywhere. */
+  /** Records that `entry` was applied for the first time on any replica. */
   applied(watched: Watched, entry: string): void {
     for (const content of contentsOf(entry)) {
       const tally = this.#tallies.get(`${watched.replica.group}/${content}`);
@@ -104,7 +107,7 @@ function checkEntry(watched: Watched, index: LogIndex, content: string): void {
   watched.report(new Violation("an answer is about its own entry", message));
 }
 
-/** What was proposed and went into the entry. */
+/** Returns the proposals contained in `entry`. */
 function contentsOf(entry: string): string[] {
   const data = bytesFromLatin1(entry);
   return isShared(data) ? Array.from(envelopesOf(data), latin1FromBytes) : [entry];
@@ -126,7 +129,7 @@ function checkRead(watched: Watched, neededIndex: number, seenIndex: number): vo
   watched.report(new Violation(READ, message));
 }
 
-/** RULES 19: whatever the reaper has done so far, by the state's own time. */
+/** Checks that a returned key is unexpired in partition time (invariant: logical-expiry). */
 function checkLive(
   watched: Watched,
   { key, expiresAtMs }: { readonly key: string; readonly expiresAtMs?: number | undefined },
@@ -137,11 +140,11 @@ function checkLive(
   watched.report(new Violation("what has expired is absent", message));
 }
 
-/** A round of ReadIndex vouches for the reads that came before it began, and for no others. */
+/** Checks that a read is served only by a ReadIndex round that started after the read arrived. */
 function tapRounds(watched: Watched): void {
   const { replica } = watched;
   const { core } = replica;
-  /** Rounds asked for so far; by context, those that are not answered. */
+  /** Number of rounds started. `open` holds the unconfirmed rounds, by context. */
   let asked = 0;
   const open = new Map<number, number[]>();
   let answered = 0;
@@ -158,7 +161,7 @@ function tapRounds(watched: Watched): void {
     for (const { context } of output.readStates) {
       answered = Math.max(answered, open.get(context)?.shift() ?? 0);
     }
-    // What a leader was asked goes with its leadership.
+    // A leadership change drops all pending rounds.
     if (output.softState !== null) open.clear();
     return output;
   };
@@ -177,7 +180,7 @@ function tapRounds(watched: Watched): void {
   };
 }
 
-/** Whatever is read then: a key, or a page of several partitions. */
+/** Checks that every linearizable read, of a key or a page, sees all earlier commits. */
 function tapConfirmed(watched: Watched): void {
   const { replica, facts } = watched;
   const read = replica.read.bind(replica);
@@ -219,7 +222,8 @@ function tapReads(
   data.page = (query, deadlineMs, settle) => {
     const needed = facts.committedIndex;
     page(query, deadlineMs, (answer) => {
-      // A moment is kept: that it was the present when it was found, its readers judge (spreaders.ts).
+      // A pinned view is old by design. `spreaders.ts` checks that it was current when it was
+      // taken.
       if (answer.ok && query.moment === undefined) checkRead(watched, needed, answer.appliedIndex);
       settle(answer);
     });

@@ -1,5 +1,7 @@
-// Configurations: the same one at the same index everywhere, in force when it is applied and not before, and such
-// that every quorum of one meets every quorum of the next (Raft §6).
+// Checks Raft membership invariants (Raft paper, section 6):
+// - All replicas have the same configuration at the same index.
+// - A configuration takes effect when it is applied, and not before.
+// - Every quorum of a configuration intersects every quorum of the next.
 
 import type { ReplicaId } from "../../../src/base/ids.ts";
 import type { ConfState } from "../../../src/raft/mod.ts";
@@ -7,14 +9,14 @@ import { placeOf, type Watched } from "./facts.ts";
 import { checkLeavers } from "./maps.ts";
 import { Violation } from "./violation.ts";
 
-/** Looks at the replica's configuration if it is another one than at the last look. */
+/** Checks the replica's configuration if it has changed since the last check. */
 export function lookAtConfiguration(watched: Watched): void {
   const { core, configuration, serving, appliedIndex } = watched.replica;
   const active = core.configuration;
   if (
     active === watched.coreConfiguration && configuration === watched.replicaConfiguration
   ) return;
-  // A snapshot is on its way into the state: the core goes by its configuration already.
+  // While a snapshot is being installed, the core already uses the snapshot's configuration.
   if (!serving || core.firstIndex > appliedIndex + 1) return;
   watched.coreConfiguration = active;
   watched.replicaConfiguration = configuration;
@@ -44,7 +46,7 @@ export function lookAtConfiguration(watched: Watched): void {
   }
 }
 
-/** Sees the membership changes that the replica lets into its log as leader. */
+/** Checks that a leader appends a membership change only after the previous one is applied. */
 export function tapChanges(watched: Watched): void {
   const { core, group } = watched.replica;
   const { changes } = watched.facts;
@@ -86,7 +88,7 @@ function checkOverlap(watched: Watched, next: ConfState, confIndex: number): voi
   );
 }
 
-/** Every set of voters that decides. Few voters, few changes: there is no need to be clever. */
+/** Returns every quorum. Brute force is enough, because voters and changes are few. */
 function quorums(voters: readonly ReplicaId[], outgoing: readonly ReplicaId[]): ReplicaId[][] {
   const all = [...new Set([...voters, ...outgoing])];
   const majority = (of: readonly ReplicaId[], set: readonly ReplicaId[]) =>

@@ -1,5 +1,5 @@
-// What a data partition's log may hold: no entry that needs more than the level it stands at, and none that names a
-// key twice.
+// Checks the entries of a data partition's log: no entry needs a higher feature level than the
+// partition has, and no batched entry writes a key twice (invariant: one-write-per-key-per-entry).
 
 import { Level, levelOfEntry } from "../../../src/base/levels.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
@@ -8,7 +8,7 @@ import { envelopesOf } from "../../store/batched_entry.ts";
 import { placeOf, type Watched } from "./facts.ts";
 import { Violation } from "./violation.ts";
 
-/** Looks at an entry before it is applied to `store`. */
+/** Checks an entry before it is applied to `store`. */
 export function checkEntry(
   watched: Watched,
   store: Store,

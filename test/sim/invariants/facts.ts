@@ -1,5 +1,5 @@
-// What is known of a group and of each of its replicas, gathered from all lives of all nodes. Plain data: the
-// files beside this one fill it and hold the replicas to it.
+// Ghost state for the invariant checks: facts about each Raft group and replica, collected across
+// all nodes and restarts. The other files in this directory update and check it.
 
 import type { LogIndex, PartitionId, ReplicaId, Term } from "../../../src/base/ids.ts";
 import type { Config } from "../../../src/raft/mod.ts";
@@ -7,57 +7,57 @@ import type { Replica } from "../../../src/replica/replica.ts";
 import type { SimNode } from "../sim_node.ts";
 import type { Violation } from "./violation.ts";
 
-/** What one replica has said to others, and must stand by in every life. */
+/** Votes and acknowledgements that a replica has sent and must honour across restarts. */
 export interface Promises {
-  /** By term, the candidate that it voted for. */
+  /** Candidate that the replica voted for, by term. */
   readonly votes: Map<Term, ReplicaId>;
-  /** Highest term that it voted or acknowledged entries in. */
+  /** Highest term in which the replica voted or acknowledged entries. */
   term: Term;
-  /** Highest committed index that it acknowledged. */
+  /** Highest committed index that the replica acknowledged. */
   committedIndex: LogIndex;
-  /** Highest index that it acknowledged in `acknowledgedTerm`, the last term that it did so in. */
+  /** Highest index acknowledged in `acknowledgedTerm`, the latest term with an acknowledgement. */
   acknowledgedIndex: LogIndex;
   acknowledgedTerm: Term;
 }
 
-/** The terms of one replica's log, as last looked at. */
+/** Entry terms of one replica's log at the last check. */
 export interface HeldLog {
-  /** By index; sparse where the replica never held an entry. */
+  /** Term by index. The array is sparse where the replica never held an entry. */
   readonly terms: Term[];
-  /** What lies before was compacted, or came in a snapshot. */
+  /** First index in the log. Earlier entries were compacted or covered by a snapshot. */
   firstIndex: LogIndex;
   lastIndex: LogIndex;
   lastTerm: Term;
 }
 
-/** What all replicas of a group agree on. */
+/** Facts on which all replicas of a group must agree. */
 export interface GroupFacts {
   readonly group: PartitionId;
   /** The leader of each term. */
   readonly leaders: Map<Term, ReplicaId>;
-  /** By term, how far its leader committed. */
+  /** Highest index committed by each term's leader. */
   readonly commits: Map<Term, LogIndex>;
   /** Terms of committed entries, by index. */
   readonly committedTerms: Term[];
   /** Highest index that any replica knew to be committed. */
   committedIndex: LogIndex;
-  /** By index and term of an entry, the term of the entry before it. */
+  /** Term of the preceding entry, keyed by an entry's index and term. */
   readonly previousTerms: Map<number, Term>;
   /** Data of applied entries. */
   readonly entries: Map<LogIndex, string>;
-  /** State hashes. */
+  /** State hashes, by index. */
   readonly states: Map<LogIndex, string>;
-  /** The replicas' newest lives. */
+  /** Latest incarnation of each replica. */
   readonly living: Map<ReplicaId, Watched>;
-  /** Membership changes that leaders let into their logs: their terms, by index. */
+  /** Terms of the membership changes that leaders appended, by index. */
   readonly changes: Map<LogIndex, Term>;
-  /** Configurations by the index they took effect at. */
+  /** Configurations, by the index at which they took effect. */
   readonly configurations: Map<LogIndex, string>;
-  /** Replicas that some map has removed as voters. */
+  /** Replicas that any version of the cluster map has removed as voters. */
   readonly leavers: Set<ReplicaId>;
   readonly held: Map<ReplicaId, HeldLog>;
   readonly promises: Map<ReplicaId, Promises>;
-  /** The replica to which a leader was last seen to hand over. */
+  /** Target of the most recently observed leadership transfer. */
   transferee: ReplicaId;
 }
 
@@ -81,7 +81,7 @@ export function newGroupFacts(group: PartitionId): GroupFacts {
   };
 }
 
-/** One life of a replica. */
+/** Observed state of one incarnation of a replica. */
 export interface Watched {
   readonly node: SimNode;
   readonly life: number;
@@ -91,27 +91,29 @@ export interface Watched {
   role: number;
   commit: LogIndex;
   applied: LogIndex;
-  /** Where its state was last looked at. */
+  /** Index at which the state hash was last checked. */
   stateIndex: LogIndex;
-  /** Acknowledgements that it received as leader of `acknowledgedTerm`, by replica. */
+  /** Highest index that each replica acknowledged to this leader in `acknowledgedTerm`. */
   readonly acknowledged: Map<ReplicaId, LogIndex>;
   acknowledgedTerm: Term;
-  /** The replicas that granted it a pre-vote since it last campaigned; a late one counts, as in etcd-raft. */
+  /**
+   * Replicas that granted a pre-vote since the last campaign. Late grants count, as in etcd-raft.
+   */
   readonly preVotes: Set<ReplicaId>;
-  /** The term that it was in after a leader had told it to campaign at once. */
+  /** Term of the replica after it last received TimeoutNow. */
   transferTerm: Term;
-  /** When it last heard from its leader, by its own clock. */
+  /** Time of the last message from the leader, on the replica's own clock. */
   heardLeaderMs: number;
-  /** The core's configuration at the last look. */
+  /** Configuration of the core at the last check. */
   configuration: Config;
-  /** The configurations that were last compared, the core's and the replica's. */
+  /** Configurations of the core and of the replica that were last compared. */
   coreConfiguration: unknown;
   replicaConfiguration: unknown;
-  /** Notes what was found within the node's own code. */
+  /** Records a violation detected inside the node's code, where it must not be thrown. */
   report(violation: Violation): void;
 }
 
-/** Where something happened, for messages. */
+/** Formats the node, incarnation, partition and replica for a violation message. */
 export function placeOf({ node, life, replica }: Watched): string {
   return `${node.name} life ${life}, partition ${replica.group}, replica ${replica.id}`;
 }

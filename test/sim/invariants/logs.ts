@@ -1,16 +1,17 @@
-// What must hold of logs: two that agree on an entry agree on all before it; what is committed stays and is in
-// the logs of a quorum; a leader has all that was committed before its term (Raft figure 3). Looks at what
-// changed since the last look only.
+// Checks Raft's log invariants (Raft paper, figure 3), incrementally:
+// - Log matching: two logs that agree on an entry agree on all earlier entries.
+// - A committed entry never changes and is stored on a quorum.
+// - Leader completeness: a leader has every entry committed in earlier terms.
 
 import type { LogIndex, ReplicaId, Term } from "../../../src/base/ids.ts";
 import { type Config, Role, UNKNOWN_TERM } from "../../../src/raft/mod.ts";
 import { type GroupFacts, type HeldLog, placeOf, type Promises, type Watched } from "./facts.ts";
 import { Violation } from "./violation.ts";
 
-/** Terms stay far below this in a run of seconds. */
+/** Upper bound on terms in a run, used to pack an index and a term into one number. */
 const TERMS_MAX = 2 ** 20;
 
-/** Looks at what was appended, replaced or committed. Throws a {@linkcode Violation}. */
+/** Checks the entries appended, replaced or committed since the last call. Throws a `Violation`. */
 export function lookAtLog(watched: Watched): void {
   const { core, id } = watched.replica;
   const { facts } = watched;
@@ -38,7 +39,7 @@ function takeEntries(watched: Watched, held: HeldLog, lastIndex: LogIndex): void
   held.terms.length = Math.min(held.terms.length, lastIndex + 1);
   for (let index = lastIndex; index > 0; index--) {
     const term = core.termAt(index);
-    // From here down it is the log that was looked at before, or was compacted.
+    // Earlier entries were already checked or have been compacted.
     if (term === UNKNOWN_TERM || held.terms[index] === term) break;
     held.terms[index] = term;
     const previous = core.termAt(index - 1);
@@ -57,7 +58,7 @@ function takeEntries(watched: Watched, held: HeldLog, lastIndex: LogIndex): void
   }
 }
 
-/** In the term in which it was acknowledged to that term's leader, no entry goes. */
+/** Checks that a replica does not truncate an entry during the term in which it acknowledged it. */
 export function checkAcknowledged(watched: Watched, lastIndex: LogIndex): void {
   const promises = watched.facts.promises.get(watched.replica.id);
   if (promises === undefined || promises.acknowledgedTerm !== watched.replica.core.term) return;
@@ -86,7 +87,7 @@ function takeCommits(watched: Watched, committed: LogIndex): void {
       );
     }
   }
-  /** Votes may have told it, in the very event in which it was elected. */
+  /** A new leader can learn an existing commit index from the votes that elect it. */
   const isOld = committed <= facts.committedIndex;
   if (!isOld) facts.committedIndex = committed;
   if (core.role !== Role.Leader) return;
@@ -104,7 +105,9 @@ function takeCommits(watched: Watched, committed: LogIndex): void {
   for (const [id, acknowledged] of watched.acknowledged) noteStanding(watched, id, acknowledged);
 }
 
-/** A leader has just committed up to `index`: by the configuration of before, or by one that came with it. */
+/**
+ * Checks that a newly committed `index` has a quorum in the previous or the current configuration.
+ */
 function checkQuorum(watched: Watched, index: LogIndex): void {
   const { core } = watched.replica;
   const missing = missingMajority(watched, watched.configuration, index);
@@ -116,7 +119,9 @@ function checkQuorum(watched: Watched, index: LogIndex): void {
   }
 }
 
-/** In words, a majority of `configuration` that does not have the entry at `index`, or did not say so. */
+/**
+ * Describes a voter set in which no majority stores and has acknowledged `index`, if there is one.
+ */
 function missingMajority(
   { facts, replica, acknowledged, acknowledgedTerm }: Watched,
   configuration: Config,
@@ -139,7 +144,7 @@ function missingMajority(
   return undefined;
 }
 
-/** What a replica acknowledged to the leader of its term stands as far as that leader has committed. */
+/** Records that replica `id` must retain the committed part of the log that it acknowledged. */
 export function noteStanding(watched: Watched, id: ReplicaId, acknowledged: LogIndex): void {
   if (watched.acknowledgedTerm !== watched.replica.core.term) return;
   const standing = Math.min(acknowledged, watched.replica.core.committed);
@@ -162,12 +167,12 @@ export function promisesOf(facts: GroupFacts, id: ReplicaId): Promises {
   return promises;
 }
 
-/** A replica has just become leader. */
+/** Checks leader completeness for a replica that has just become leader. */
 export function checkCompleteness(watched: Watched): void {
   const { core } = watched.replica;
   let index = 0;
   for (const [term, committed] of watched.facts.commits) {
-    // A leader that learns late of its election may find later terms' leaders ahead of it.
+    // A leader that learns of its election late may already be behind the leaders of later terms.
     if (term < core.term && committed > index) index = committed;
   }
   if (index === 0 || index < core.firstIndex) return;

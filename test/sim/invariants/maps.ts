@@ -1,6 +1,7 @@
-// What the maps allow: a voter goes out of its group's configuration only if some map says so, the meta group is
-// told of a group's configurations as they are, and a replica is deleted only when the newest configuration of
-// its group does without it (RULES 10).
+// Checks Raft configurations against the cluster map (invariant: map-is-desired-state):
+// - A voter leaves its group only if some version of the map removes it.
+// - The meta group records only configurations that the group applied.
+// - A replica is deleted only if it is not a voter in its group's latest configuration.
 
 import type { PartitionId, ReplicaId } from "../../../src/base/ids.ts";
 import type { Hosted } from "../../../src/node/hosting/group.ts";
@@ -9,7 +10,7 @@ import { type ClusterMap, decodeCommand, UNKNOWN_MAP } from "../../../src/partit
 import type { GroupFacts, Watched } from "./facts.ts";
 import { Violation } from "./violation.ts";
 
-/** What one life of a node was last seen to go by and to hold. */
+/** Cluster map and replicas of one node incarnation at the last check. */
 interface Seen {
   map: ClusterMap;
   readonly held: Map<PartitionId, Hosted>;
@@ -18,7 +19,7 @@ interface Seen {
 export class Maps {
   readonly #seen = new WeakMap<Hosting, Seen>();
 
-  /** Looks at a node whose code has run. `factsOf` gives what is known of a partition's group. */
+  /** Checks a node that has run since the last check. `factsOf` returns the facts of a group. */
   look(
     name: string,
     hosting: Hosting,
@@ -41,7 +42,7 @@ export class Maps {
   }
 }
 
-/** Every replica that the map has on its way out, or out already. */
+/** Records every replica that the map is removing or has removed. */
 function noteLeavers(map: ClusterMap, factsOf: (partition: PartitionId) => GroupFacts): void {
   for (const { partition, move, dropping, retired } of map.partitions) {
     const leavers = [...dropping, ...retired, ...move?.removing ?? [], ...move?.demoting ?? []];
@@ -53,7 +54,7 @@ function noteLeavers(map: ClusterMap, factsOf: (partition: PartitionId) => Group
 
 function checkDeleted(name: string, hosted: Hosted, facts: GroupFacts): void {
   const { partition, replicaId } = hosted;
-  // One that is damaged never votes again: it makes room for the one that comes in its place (RULES 4).
+  // A damaged replica may be deleted for its replacement (invariant: damaged-replica-never-votes).
   if (hosted.kind === "damaged") return;
   const newest = Math.max(-1, ...facts.configurations.keys());
   const text = facts.configurations.get(newest);
@@ -66,7 +67,7 @@ function checkDeleted(name: string, hosted: Hosted, facts: GroupFacts): void {
   );
 }
 
-/** Looks at an entry of the meta group: what it records of a group's configuration is what the group applied. */
+/** Checks that a configuration recorded by a meta group entry is the one that the group applied. */
 export function checkRecord(
   watched: Watched,
   data: Uint8Array,
@@ -89,7 +90,9 @@ function sameIds(a: readonly ReplicaId[], b: readonly ReplicaId[]): boolean {
   return a.length === b.length && a.every((id) => b.includes(id));
 }
 
-/** `leaving` were voters before the group's configuration changed, and are none any more. */
+/**
+ * Checks that the map removed each voter in `leaving`, which a configuration change has dropped.
+ */
 export function checkLeavers(facts: GroupFacts, leaving: readonly ReplicaId[]): void {
   const orphaned = leaving.filter((id) => !facts.leavers.has(id));
   if (orphaned.length === 0) return;

@@ -1,5 +1,6 @@
-// What a replica says and must stand by: one vote a term, and in its next life the term and vote it gave and
-// the entries it acknowledged. What it says is seen where it arrives: only that binds. Also who may campaign.
+// Checks Raft's election and durability invariants. A replica votes once per term, campaigns only
+// when allowed, and retains its term, vote and acknowledged entries across restarts. Messages are
+// observed at the receiver, because only a delivered message binds its sender.
 
 import type { LogIndex, ReplicaId } from "../../../src/base/ids.ts";
 import { CONTEXT_TRANSFER, type Message, MessageType, Role } from "../../../src/raft/mod.ts";
@@ -9,10 +10,10 @@ import { placeOf, type Watched } from "./facts.ts";
 import { checkAcknowledged, noteStanding, promisesOf } from "./logs.ts";
 import { Violation } from "./violation.ts";
 
-/** Surely within the lease of a leader: ticks come each 50 ms, by clocks up to a tenth too fast or too slow. */
+/** Lower bound on the leader lease. Ticks are 50 ms apart, and clocks drift by up to 10%. */
 const LEASE_MS = ELECTION_TICKS * 50 * 0.8;
 
-/** Sees every message that reaches the replica's core, its own acknowledgements included. */
+/** Intercepts every message that reaches the replica's core, including its own acknowledgements. */
 export function tapMessages(watched: Watched): void {
   const { core } = watched.replica;
   const step = core.step.bind(core);
@@ -74,13 +75,13 @@ function hasLivingLeader({ node, replica, heardLeaderMs }: Watched): boolean {
     nowMs(node) - heardLeaderMs < LEASE_MS;
 }
 
-/** An acknowledgement from an earlier term reaches a leader, whose log may be another one by now. */
+/** Returns whether a leader is receiving an acknowledgement from an earlier term. */
 function isStaleAcknowledgement({ replica: { core } }: Watched, message: Message): boolean {
   return message.type === MessageType.AppendResponse && message.term !== 0 &&
     message.term < core.term && core.role === Role.Leader;
 }
 
-/** How far the leader believes that the replica's log matches its own. */
+/** Returns the leader's match index for replica `id`. */
 function matchOf({ replica: { core } }: Watched, id: ReplicaId): LogIndex {
   return core.status().progress.find((progress) => progress.id === id)?.match ?? 0;
 }
@@ -115,7 +116,7 @@ function takeAcknowledgement(watched: Watched, { from, index }: Message): void {
   noteStanding(watched, from, index);
 }
 
-/** What a replica acknowledges to another one is durable as far as itself knows. */
+/** Checks that the sender of an acknowledgement has synced its log up to `index`. */
 function checkStable(watched: Watched, from: ReplicaId, index: LogIndex): void {
   const other = watched.facts.living.get(from);
   if (other === undefined || other === watched) return;
@@ -137,7 +138,7 @@ function takeVote(watched: Watched, { from, term }: Message): void {
   promises.term = Math.max(promises.term, term);
 }
 
-/** A replica starts a life: it must be as it said it was in those before. */
+/** Checks that a restarted replica retains the term, vote and entries that it reported before. */
 export function checkRestart(watched: Watched): void {
   if (watched.replica.awaitingSnapshot && !watched.node.mayBeDamaged) {
     throw new Violation("no state is lost without damage", placeOf(watched));
@@ -162,7 +163,7 @@ export function checkRestart(watched: Watched): void {
   throw say(`has term ${found} at ${committedIndex}, and had acknowledged term ${wanted} there`);
 }
 
-/** A replica has just become leader: a quorum, itself included, has told it of votes that are durable. */
+/** Checks that a new leader has received durable votes from a quorum that includes itself. */
 export function checkVotes(watched: Watched): void {
   const { core, id } = watched.replica;
   const hasVoted = (voter: ReplicaId) =>
@@ -178,7 +179,7 @@ export function checkVotes(watched: Watched): void {
   }
 }
 
-/** The replica's role or term has changed. */
+/** Checks that a replica whose role or term has changed was allowed to campaign. */
 export function checkCampaign(watched: Watched, before: { role: number; term: number }): void {
   const { core, serving, ended } = watched.replica;
   const { role, term } = core;
@@ -186,7 +187,7 @@ export function checkCampaign(watched: Watched, before: { role: number; term: nu
   if (!serving && !ended && role !== before.role) {
     throw new Violation("no campaign without the state", placeOf(watched));
   }
-  // A pre-candidate has entered no term yet.
+  // A pre-candidate has not incremented its term yet.
   if (role === Role.PreCandidate || term === before.term || watched.transferTerm === term) {
     return;
   }

@@ -1,5 +1,6 @@
-// Equal entries and equal states at equal indexes, on all replicas and in all their lives: by applying, and by
-// loading a snapshot, whose state was noted when it was taken.
+// Checks state machine safety: all replicas, across restarts, apply the same entry and reach the
+// same state hash at each index. This includes states loaded from snapshots, whose hashes are
+// recorded when the snapshots are taken.
 
 import { latin1FromBytes } from "../../../src/base/bytes.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
@@ -8,12 +9,12 @@ import { checkEntry } from "./entries.ts";
 import { placeOf, type Watched } from "./facts.ts";
 import { Violation } from "./violation.ts";
 
-/** States are compared at every index divisible by this, beside those of snapshots. */
+/** Interval, in entries, between state hash comparisons. Snapshot indexes are also compared. */
 const STATE_HASH_INTERVAL = 32;
 
 /**
- * Sees every entry that the replica applies, and every snapshot that it takes. `onEntry` is told of each entry once,
- * by the replica that applies it first.
+ * Intercepts every entry that the replica applies and every snapshot that it takes. `onEntry` is
+ * called once per entry, on the first replica that applies it.
  */
 export function tapMachine(
   watched: Watched,
@@ -27,7 +28,7 @@ export function tapMachine(
     const known = facts.entries.get(index);
     if (known === undefined) {
       facts.entries.set(index, entry);
-      // A small log may have forgotten it by the next look.
+      // A small log window may compact the entry before the next check.
       facts.committedTerms[index] ??= term;
       onEntry(entry, data);
       if (machine instanceof StoreMachine) checkEntry(watched, machine.store, index, data);
@@ -46,7 +47,9 @@ export function tapMachine(
   };
 }
 
-/** The machine stands at `index`, without the help of `machine.apply`. */
+/**
+ * Checks a state that reached `index` without `machine.apply`, such as one loaded from a snapshot.
+ */
 export function checkLoadedState(watched: Watched, index: LogIndex): void {
   if (watched.facts.states.has(index)) checkState(watched, index);
 }

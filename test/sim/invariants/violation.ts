@@ -1,10 +1,10 @@
-// What an invariant says when it does not hold.
+// The error type for invariant violations.
 
-/** A broken property, by the name that reports use. */
+/** A violated invariant, identified by the name that reports use. */
 export class Violation extends Error {
   override name = "Violation";
   readonly invariant: string;
-  /** What was seen, without the property's name. */
+  /** The observation, without the invariant's name. */
   readonly detail: string;
 
   constructor(invariant: string, detail: string) {

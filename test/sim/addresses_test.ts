@@ -27,7 +27,7 @@ async function assertWrites(cluster: IdleCluster): Promise<void> {
   }
 }
 
-Deno.test("a node that moves and moves back is found, even if its own map never knew of the move", async () => {
+Deno.test("a node that moves and moves back is rediscovered, even if it never stored the first move", async () => {
   await withIdleCluster({ nodes: 3, partitions: 4 }, async (cluster) => {
     const [asked, , moving] = cluster.nodes;
     const home = at("n2");
@@ -35,18 +35,18 @@ Deno.test("a node that moves and moves back is found, even if its own map never 
     moving.reconfigure(at("elsewhere"));
     moving.start();
     // Move the node back once its peers know the new address, before its own disk records it.
-    await cluster.until("the others know", LIMIT_MS, () => {
+    await cluster.until("the peers know the new address", LIMIT_MS, () => {
       return cluster.view(asked).members.some(({ peer }) => peer === "elsewhere:1");
     });
     moving.powerCut(false);
     moving.reconfigure(home);
     moving.start();
-    await assertFound(cluster, "n2 is found at home");
+    await assertFound(cluster, "n2 is rediscovered at its original address");
     await assertWrites(cluster);
   });
 });
 
-Deno.test("a cluster whose nodes all have new addresses finds itself by the new --initial", async () => {
+Deno.test("a cluster re-forms from the new --initial list after every address changes", async () => {
   await withIdleCluster({ nodes: 3, partitions: 4 }, async (cluster) => {
     await assertWrites(cluster);
     for (const node of cluster.nodes) node.crash();
@@ -55,12 +55,12 @@ Deno.test("a cluster whose nodes all have new addresses finds itself by the new 
       node.reconfigure({ ...at(`new-${node.name}`), initial });
       node.start();
     }
-    await assertFound(cluster, "all are found");
+    await assertFound(cluster, "all nodes are rediscovered");
     await assertWrites(cluster);
   });
 });
 
-Deno.test("nodes that moved and know a single address of the new ones find each other through it", async () => {
+Deno.test("nodes that all moved rediscover each other through a single --join address", async () => {
   await withIdleCluster({ nodes: 5, partitions: 4 }, async (cluster) => {
     for (const node of cluster.nodes) node.crash();
     for (const node of cluster.nodes) {
@@ -68,12 +68,12 @@ Deno.test("nodes that moved and know a single address of the new ones find each 
       node.reconfigure({ ...at(`new-${node.name}`), initial: [], join });
       node.start();
     }
-    await assertFound(cluster, "all are found");
+    await assertFound(cluster, "all nodes are rediscovered");
     await assertWrites(cluster);
   });
 });
 
-Deno.test("a node made anew with its old name at a new address takes the place of the lost one", async () => {
+Deno.test("a wiped node that rejoins with its old name at a new address replaces the lost member", async () => {
   await withIdleCluster({ nodes: 3, partitions: 4, deadAfterMs: 3000 }, async (cluster) => {
     await assertWrites(cluster);
     const [asked, , lost] = cluster.nodes;
@@ -83,14 +83,14 @@ Deno.test("a node made anew with its old name at a new address takes the place o
     lost.start();
     await cluster.run(1000);
     const isMember = () => cluster.view(asked).members.some((member) => member.nodeId === nodeId);
-    assertEquals(isMember(), true, "not before it counts as dead");
+    assertEquals(isMember(), true, "the old member must stay until it is declared dead");
     await assertFound(cluster, "the new n2 is a member");
     assertEquals(isMember(), false);
     await assertWrites(cluster);
   });
 });
 
-Deno.test("nodes that take over each other's addresses in a chain are all found", async () => {
+Deno.test("nodes are rediscovered after each takes over the next node's address", async () => {
   await withIdleCluster({ nodes: 3, partitions: 4 }, async (cluster) => {
     for (const node of cluster.nodes) node.crash();
     const initial = cluster.nodes.map(({ name }, i) => ({ name, peer: `n${i + 1}:1` }));
@@ -98,14 +98,14 @@ Deno.test("nodes that take over each other's addresses in a chain are all found"
       node.reconfigure({ ...at(`n${i + 1}`), initial });
       node.start();
     }
-    await assertFound(cluster, "all are found");
+    await assertFound(cluster, "all nodes are rediscovered");
     await assertWrites(cluster);
   });
 });
 
 for (const isHome of [false, true]) {
-  const where = isHome ? "at its own address" : "at another address";
-  Deno.test(`a node that was out of reach ends when a newer process runs on a copy of its data ${where}`, async () => {
+  const where = isHome ? "at the same address" : "at another address";
+  Deno.test(`a partitioned node exits when a newer process runs on a copy of its data ${where}`, async () => {
     await withIdleCluster({ nodes: 3, partitions: 4 }, async (cluster) => {
       const original = cluster.nodes[2];
       await assertWrites(cluster);
@@ -120,11 +120,15 @@ for (const isHome of [false, true]) {
       }
       copy.copyDisk(original);
       const isReady = () => copy.life?.running?.node.api.ready().ready ?? false;
-      await cluster.until("the copy takes the original's place", LIMIT_MS, isReady);
-      assertEquals(original.life !== undefined, true, "alone it can do no harm");
+      await cluster.until("the copy replaces the original", LIMIT_MS, isReady);
+      assertEquals(
+        original.life !== undefined,
+        true,
+        "the original keeps running while it is isolated",
+      );
       await whileOneEnds(async () => {
         cluster.network.healAll();
-        await cluster.until("the original ends", LIMIT_MS, () => cluster.failures.length > 0);
+        await cluster.until("the original exits", LIMIT_MS, () => cluster.failures.length > 0);
       });
       assertMatch(
         cluster.failures.pop()!,
@@ -139,7 +143,11 @@ for (const isHome of [false, true]) {
       original.reconfigure({ peer: "inside-n2:1", advertisePeer: original.config.peer });
       await whileOneEnds(async () => {
         original.start();
-        await cluster.until("it ends again", LIMIT_MS, () => cluster.failures.length > 0);
+        await cluster.until(
+          "the original exits again",
+          LIMIT_MS,
+          () => cluster.failures.length > 0,
+        );
       });
       assertMatch(cluster.failures.pop()!, /another process at \S+ is running as this node/);
       assertEquals(isReady(), true);
@@ -147,13 +155,13 @@ for (const isHome of [false, true]) {
   });
 }
 
-Deno.test("a copy of a data directory does not run beside the original, and does once that has ended", async () => {
+Deno.test("a copy of a data directory starts only after the original node has exited", async () => {
   await withIdleCluster({ nodes: 3, partitions: 4 }, async (cluster) => {
     const original = cluster.nodes[2];
     const copy = cluster.join("copy");
     await whileOneEnds(async () => {
       copy.copyDisk(original);
-      await cluster.until("the copy ends", 5000, () => cluster.failures.length > 0);
+      await cluster.until("the copy exits", 5000, () => cluster.failures.length > 0);
     });
     assertMatch(cluster.failures.pop()!, /another process at \S+ is running as this node n2:1/);
     assertEquals(copy.life, undefined);
@@ -162,7 +170,7 @@ Deno.test("a copy of a data directory does not run beside the original, and does
     copy.copyDisk(original);
     copy.start();
     const isReady = () => copy.life?.running?.node.api.ready().ready ?? false;
-    await cluster.until("the copy takes the original's place", LIMIT_MS, isReady);
+    await cluster.until("the copy replaces the original", LIMIT_MS, isReady);
     assertEquals(cluster.view(copy).members.length, 3);
   });
 });

@@ -78,5 +78,5 @@ export function findBankFlaw(input: TxnInput, output: TxnOutput): string | undef
   if (balances.length === 0) return undefined;
   const sum = balances.reduce((total, balance) => total + balance, 0);
   if (balances.length === ACCOUNTS.length && sum === SUM) return undefined;
-  return `the accounts hold ${balances.join(" + ")} = ${sum}, not ${SUM}`;
+  return `account balances sum to ${balances.join(" + ")} = ${sum}, expected ${SUM}`;
 }

@@ -23,7 +23,7 @@ function batch(): SimSchedule[] {
   return schedules;
 }
 
-Deno.test("no seed of the batch breaks a property, and a run is a function of its seed", async () => {
+Deno.test("a batch of seeds covering every fault kind passes and replays deterministically", async () => {
   let operations = 0;
   for (const [i, schedule] of batch().entries()) {
     const result = await runSchedule(schedule);
@@ -33,12 +33,12 @@ Deno.test("no seed of the batch breaks a property, and a run is a function of it
     const { traceHash, events } = await runSchedule(schedule, { record: true });
     assertEquals([traceHash, events], [result.traceHash, result.events], `seed ${schedule.seed}`);
   }
-  assert(operations > 700, `only ${operations} operations were decided`);
+  assert(operations > 700, `only ${operations} operations completed`);
 });
 
-Deno.test("what has found a known bug finds none in the product", async () => {
+Deno.test("schedules that kill mutants pass on the unmodified code", async () => {
   const kills = Object.entries(readKills()).filter(([, kill]) => kill.events <= KILL_EVENTS_MAX);
   for (const [name, { schedule }] of kills) {
-    assertEquals((await runSchedule(schedule)).failure, undefined, `the schedule of ${name}`);
+    assertEquals((await runSchedule(schedule)).failure, undefined, `schedule that kills ${name}`);
   }
 });

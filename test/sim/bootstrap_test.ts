@@ -5,7 +5,7 @@ import { withCluster } from "./idle_cluster.ts";
 
 const PARTITIONS = 6;
 
-Deno.test("a first start that loses power at any moment is completed by the next one", async () => {
+Deno.test("a bootstrap interrupted by a power cut completes after the restart", async () => {
   for (let cutMs = 2; cutMs <= 242; cutMs += 20) {
     for (const everyone of [true, false]) {
       await withCluster({ nodes: 3, partitions: PARTITIONS, seed: cutMs }, async (cluster) => {
@@ -16,7 +16,7 @@ Deno.test("a first start that loses power at any moment is completed by the next
         await cluster.run(50);
         for (const node of cut) node.start();
         await cluster.settle();
-        assertEquals(cluster.leaders().size, PARTITIONS + 1, `cut at ${cutMs} ms`);
+        assertEquals(cluster.leaders().size, PARTITIONS + 1, `power cut at ${cutMs} ms`);
       });
     }
   }

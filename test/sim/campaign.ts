@@ -69,7 +69,7 @@ export function loadCampaign(folder: string): CampaignState {
   const state: CampaignState = JSON.parse(Deno.readTextFileSync(`${folder}/${STATE_FILE}`));
   const { firstSeed, lastSeed, nextSeed, fixed } = state;
   if (![firstSeed, lastSeed, nextSeed].every(Number.isSafeInteger) || fixed === undefined) {
-    throw new Error(`${folder}/${STATE_FILE} is no campaign of this version`);
+    throw new Error(`Cannot resume from ${folder}/${STATE_FILE}: incompatible campaign format`);
   }
   return state;
 }
@@ -124,7 +124,9 @@ export async function runCampaign(
   save(state, options.out);
   if (options.stopped()) {
     const done = state.nextSeed - state.firstSeed;
-    console.log(`interrupted after ${done} seeds; go on: deno task sim --resume ${options.out}`);
+    console.log(
+      `interrupted after ${done} seeds; resume with: deno task sim --resume ${options.out}`,
+    );
   }
   return state.failures.length === 0;
 }
@@ -144,7 +146,7 @@ function progressLine(state: CampaignState, { traceHash }: RunSummary, leftMs: n
   const left = Math.max(0, Math.min(leftMs, seedsLeftMs)) / 1000;
   return `${done} of ${total} seeds, ${state.failures.length} failed; ` +
     `${(simulatedSeconds / wallSeconds).toFixed(1)} simulated s/s, ` +
-    `${(state.operations / simulatedSeconds).toFixed(1)} operations a simulated s ` +
+    `${(state.operations / simulatedSeconds).toFixed(1)} operations per simulated s ` +
     `(${state.unknown} unknown, ${state.undecided} histories undecided); ` +
     `trace ${traceHash}; ${duration(left)} left`;
 }
@@ -189,7 +191,9 @@ export async function reportFailure(
   if (options.out === undefined) return;
   const folder = `${options.out}/seed-${schedule.seed}`;
   writeReport(folder, smallest, await runSchedule(smallest, { record: true }));
-  console.log(`  left in ${folder}; replay: deno task sim --schedule ${folder}/schedule.json`);
+  console.log(
+    `  report saved in ${folder}; replay: deno task sim --schedule ${folder}/schedule.json`,
+  );
 }
 
 function sizeOf({ faults, options }: SimSchedule): string {

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { replayLine } from "./campaign.ts";
 
-Deno.test("replayLine() names what was fixed by its flags", () => {
+Deno.test("replayLine() includes the flags that fixed options of the campaign", () => {
   assertEquals(replayLine(7, {}), "deno task sim --seed 7");
   assertEquals(
     replayLine(7, { nodes: 5, partitions: 1, rate: 50 }),

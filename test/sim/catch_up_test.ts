@@ -37,7 +37,7 @@ function write(cluster: IdleCluster, node: SimNode, isOver: () => boolean): void
   next();
 }
 
-Deno.test("a replica far behind catches up though the log outruns every snapshot", async () => {
+Deno.test("a lagging replica catches up even when writes outpace snapshot transfers", async () => {
   const options = { nodes: 3, partitions: 1, logWindowBytes: LOG_WINDOW_BYTES };
   await withIdleCluster(options, async (cluster) => {
     const leader = cluster.nodes.find((node) => dataReplica(cluster, node)?.replica.isLeader)!;
@@ -49,12 +49,16 @@ Deno.test("a replica far behind catches up though the log outruns every snapshot
     for (const node of cluster.nodes) node.slowSyncs(SYNC_MS, 60_000);
     behind.start();
     const applied = (node: SimNode) => dataReplica(cluster, node)?.replica.appliedIndex ?? 0;
-    await cluster.until("it is there again", 2000, () => applied(behind) > 0);
+    await cluster.until("the replica has restarted", 2000, () => applied(behind) > 0);
     const goal = applied(leader);
-    await cluster.until("it has caught up", 5000, () => applied(behind) >= goal);
+    await cluster.until("the replica has caught up", 5000, () => applied(behind) >= goal);
     // The replica must then keep up with the leader.
     const held = dataReplica(cluster, behind)!.replica;
-    await cluster.until("it follows closely", 2000, () => applied(leader) - held.appliedIndex < 40);
+    await cluster.until(
+      "the replica is close behind the leader",
+      2000,
+      () => applied(leader) - held.appliedIndex < 40,
+    );
     isOver = true;
     assert(cluster.failures.length === 0);
   });

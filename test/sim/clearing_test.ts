@@ -7,7 +7,7 @@ import { withIdleCluster } from "./idle_cluster.ts";
 
 const BATCHES = 6;
 
-Deno.test("a clearing goes on under the next leader, and is answered once it is done", async () => {
+Deno.test("a range deletion continues under the next leader and responds when it is complete", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     for (let batch = 0; batch < BATCHES; batch++) {
       const operations = Array.from({ length: CLEAR_BATCH_KEYS }, (_, i) => ({
@@ -31,14 +31,18 @@ Deno.test("a clearing goes on under the next leader, and is answered once it is 
       return (replica.machine as unknown as { store: { size: number } }).store.size;
     };
     const first = clear();
-    await cluster.until("some keys are gone", 2000, () => countOf() < BATCHES * CLEAR_BATCH_KEYS);
+    await cluster.until(
+      "some keys are deleted",
+      2000,
+      () => countOf() < BATCHES * CLEAR_BATCH_KEYS,
+    );
     leader.crash();
     const left = countOf();
     await first.catch(() => {});
     const second = await clear();
     let answer: { deletedCount?: number } | undefined;
     second.json().then((document) => answer = document);
-    await cluster.until("the answer's body", 1000, () => answer !== undefined);
+    await cluster.until("the response body", 1000, () => answer !== undefined);
     assertEquals([left > 0, second.status], [true, 200]);
     assertEquals(answer, { cleared: true, deletedCount: BATCHES * CLEAR_BATCH_KEYS });
     assertEquals(countOf(), 0);

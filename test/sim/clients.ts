@@ -288,7 +288,7 @@ export class Clients {
     call.output = output;
     const applied = answer.headers.get("pontoon-applied");
     if (applied !== null) call.applied = Number(applied);
-    else this.#host.onViolation(`a decided answer without Pontoon-Applied: ${answer.status}`);
+    else this.#host.onViolation(`${answer.status} response has no Pontoon-Applied header`);
     const partition = answer.headers.get("pontoon-partition");
     if (partition !== null) {
       call.answeredBy = Number(partition);

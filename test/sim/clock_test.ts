@@ -34,13 +34,13 @@ Deno.test("Scheduler runs all microtasks between two events", async () => {
   assertEquals(trace, ["microtasks", "next event"]);
 });
 
-Deno.test("Scheduler.runUntil() gives up at its limit and names what it waited for", async () => {
+Deno.test("Scheduler.runUntil() times out with the description of its condition", async () => {
   const scheduler = new Scheduler();
   scheduler.schedule(10, () => {});
   await assertRejects(() => scheduler.runUntil("the moon", 100, () => false), Error, "the moon");
 });
 
-Deno.test("Incarnation holds callbacks while paused and drops them once dead", async () => {
+Deno.test("Incarnation queues callbacks while paused and drops them once dead", async () => {
   const scheduler = new Scheduler();
   const incarnation = new Incarnation(scheduler, "n1");
   const clock = new SimClock(incarnation);
@@ -59,7 +59,7 @@ Deno.test("Incarnation holds callbacks while paused and drops them once dead", a
   assertEquals(ran, ["held"]);
 });
 
-Deno.test("SimClock goes at its own rate and is off by its own offset", async () => {
+Deno.test("SimClock applies its own rate and wall clock offset", async () => {
   const scheduler = new Scheduler();
   const right = new SimClock(new Incarnation(scheduler, "n1"));
   const fast = new SimClock(new Incarnation(scheduler, "n2"));
@@ -75,7 +75,7 @@ Deno.test("SimClock goes at its own rate and is off by its own offset", async ()
   assertEquals(fast.monotonicMs(), 400);
 });
 
-Deno.test("SeededRandom streams are independent of each other and repeat by seed", () => {
+Deno.test("SeededRandom streams are independent and reproducible", () => {
   const draw = (random: SeededRandom) => Array.from({ length: 8 }, () => random.uint32());
   const first = new SeededRandom("a");
   const stream = draw(first.stream("disk"));
@@ -89,7 +89,7 @@ Deno.test("SeededRandom streams are independent of each other and repeat by seed
   for (const count of counts) assertEquals(Math.abs(count - 1000) < 150, true);
 });
 
-Deno.test("what is deferred runs in order, and now and then something comes in between", async () => {
+Deno.test("deferred callbacks run in order, and other events sometimes run first", async () => {
   const scheduler = new Scheduler();
   const clock = new SimClock(new Incarnation(scheduler, "n1"), new SeededRandom(1));
   const ran: number[] = [];

@@ -132,8 +132,8 @@ export class SimConnection implements Connection {
   }
 
   read(into: Uint8Array): Promise<number | null> {
-    assert(this.#reading === null, "one read at a time");
-    assert(into.length > 0, "a read needs room");
+    assert(this.#reading === null, "only one read may be pending");
+    assert(into.length > 0, "the read buffer must not be empty");
     if (this.#closed) return Promise.reject(new Error("connection closed"));
     return new Promise((resolve, reject) => {
       this.#reading = { into, resolve, reject };
@@ -143,10 +143,10 @@ export class SimConnection implements Connection {
 
   write(bytes: Uint8Array): Promise<void> {
     const peer = this.#peer;
-    assert(peer !== null, "connections come in pairs");
+    assert(peer !== null, "the connection must have a peer");
     if (this.#closed) return Promise.reject(new Error("connection closed"));
     if (this.#broken !== null) return Promise.reject(this.#broken);
-    assert(peer.#roomWanted === null, "one write at a time");
+    assert(peer.#roomWanted === null, "only one write may be pending");
     this.#send(copyOf(bytes));
     this.#tellOf(bytes);
     if (this.#isDialler && this.#link.keepsFrames) this.#sendLate(bytes);
@@ -253,7 +253,7 @@ export class SimConnection implements Connection {
 
   #dispatch(piece: Piece | "end"): void {
     const peer = this.#peer;
-    assert(peer !== null, "connections come in pairs");
+    assert(peer !== null, "the connection must have a peer");
     const chunk: Chunk = { piece, arrived: false, sent: undefined };
     peer.#coming.push(chunk);
     if (piece !== "end") peer.#pendingBytes += piece.end - piece.start;

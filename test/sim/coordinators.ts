@@ -140,17 +140,21 @@ export class Coordinators {
     while (!this.#isStopped) {
       await this.#http.pause(this.#random.between(0, 4 * PAUSE_MS));
       const sum = await post(`/key/${encodeURIComponent("{t}shared/count")}/increment`, {});
-      check(sum.value !== undefined && !this.#tenantSums.has(sum.value), "not a new sum", sum);
+      check(
+        sum.value !== undefined && !this.#tenantSums.has(sum.value),
+        "increment returned a missing or duplicate value",
+        sum,
+      );
       this.#tenantSums.add(sum.value);
 
       const put = { op: "put", key: `{t}${token}/leased`, value: "v" };
       const grant = { op: "grant", key: `{t}${token}/`, ttl: 5 };
       const granted = await post("/txn", { then: [grant, { ...put, lease: "new" }] });
-      check(granted.succeeded, "no lease of its own", granted);
+      check(granted.succeeded, "failed to grant a lease", granted);
       this.#tenantLeases.set(token, granted.revision);
       const lease = this.#tenantLeases.get(other) ?? 1;
       const attached = await post("/txn", { then: [{ ...put, lease }] });
-      check(attached.code === "no-lease", "attached to a foreign lease", attached);
+      check(attached.code === "no-lease", "attached a key to another tenant's lease", attached);
 
       // Grow a large collection. Comparisons and reads in a transaction must see its JSON value.
       items.push(String(calls));
@@ -163,7 +167,7 @@ export class Coordinators {
         then: [{ op: "get", key }, { op: "increment", key: `{t}${token}/reads` }],
       });
       const isShown = read.replayed || JSON.stringify(read.results?.[0]?.record?.value) === value;
-      check(read.succeeded && isShown, "not the list's document", read);
+      check(read.succeeded && isShown, "transaction did not see the list's JSON value", read);
     }
   }
 
@@ -200,7 +204,7 @@ export class Coordinators {
   /** Returns the parsed response body. Throws unless the status is 200. */
   async #ok(method: string, path: string, document?: unknown): Promise<Json> {
     const { status, body } = await this.#request(method, path, document);
-    if (status !== 200) throw new Error(`${method} ${path} was answered ${status}: ${body}`);
+    if (status !== 200) throw new Error(`${method} ${path} returned ${status}: ${body}`);
     return JSON.parse(body);
   }
 
@@ -209,7 +213,7 @@ export class Coordinators {
     const { value } = await this.#ok("POST", `${COUNT_PATH}/increment`, {});
     this.#uncertain--;
     this.#counted++;
-    if (this.#sums.has(value)) throw new Error(`two increments were answered ${value}`);
+    if (this.#sums.has(value)) throw new Error(`two increments returned ${value}`);
     this.#sums.add(value);
   }
 
@@ -274,9 +278,9 @@ export class Coordinators {
     const { results } = await this.#ok("POST", "/txn", look);
     const there = results.map(({ revision }: Json) => revision > 0);
     const ageMs = scheduler.nowMs - sentMs;
-    if (there[0] !== there[1]) throw new Error(`one of two keys of a lease is there: ${there}`);
+    if (there[0] !== there[1]) throw new Error(`only one of a lease's two keys exists: ${there}`);
     if (!there[0] && ageMs < ttlMs / DRIFT) {
-      throw new Error(`a lease of ${ttlMs} ms was gone after ${ageMs.toFixed(0)} ms`);
+      throw new Error(`a ${ttlMs} ms lease expired after ${ageMs.toFixed(0)} ms`);
     }
   }
 
@@ -291,7 +295,9 @@ export class Coordinators {
     const { deletedCount } = await this.#ok("DELETE", `/keys?${query}`);
     const { count } = await this.#ok("GET", `/keys?countOnly&${query}`);
     if (count !== 0 || deletedCount !== then.length) {
-      throw new Error(`${deletedCount} of ${then.length} keys were cleared, ${count} are left`);
+      throw new Error(
+        `range deletion removed ${deletedCount} of ${then.length} keys and left ${count}`,
+      );
     }
   }
 
@@ -331,7 +337,7 @@ export class Coordinators {
       const value = status === 404 ? 0 : Number(JSON.parse(body).value);
       const most = this.#counted + this.#uncertain;
       if (value < this.#counted || value > most) {
-        throw new Error(`${this.#counted} to ${most} increments were counted as ${value}`);
+        throw new Error(`counter is ${value} after ${this.#counted} to ${most} increments`);
       }
       const flaw = this.#findLockFlaw();
       if (flaw !== undefined) throw new Error(flaw);
@@ -348,7 +354,9 @@ export class Coordinators {
     }
     let highest = 0;
     for (const [applied, token] of this.#guarded.toSorted(([a], [b]) => a - b)) {
-      if (token < highest) return `a write under token ${token} at ${applied} follows ${highest}`;
+      if (token < highest) {
+        return `write at index ${applied} used fencing token ${token} after token ${highest}`;
+      }
       highest = token;
     }
     return undefined;

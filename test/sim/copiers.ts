@@ -237,7 +237,9 @@ class Copier {
     for (const [id, index] of Object.entries<number>(JSON.parse(end.data).applied)) {
       const partition = Number(id);
       const before = this.#known.get(partition) ?? 0;
-      if (index < before) this.#host.onViolation(`a copy went back from ${before} to ${index}`);
+      if (index < before) {
+        this.#host.onViolation(`cache index regressed from ${before} to ${index}`);
+      }
       this.#known.set(partition, index);
     }
   }
@@ -276,17 +278,17 @@ class Copier {
       const found = copy.get(key, { ...STALE, maxStalenessMs });
       const flaw = found === undefined
         ? maxStalenessMs === undefined && !isOwn && this.#mustAnswer(key, partition)
-          ? "is not answered"
+          ? "is missing"
           : undefined
         : index < (due?.positions.get(partition) ?? 0)
         ? `is older than ${maxStalenessMs} ms`
         : index < (this.#seen.get(partition) ?? 0)
-        ? "lacks what its client has seen"
+        ? "is older than what its client has seen"
         : this.#flawOf(key, partition, index, found as Entry);
       if (flaw === undefined) continue;
       const state = `partition ${partition} at ${index}`;
       const told = JSON.stringify([found, this.#recordOf(key, partition)]);
-      return this.#host.onViolation(`a copy's ${key} ${flaw}; ${state}: ${told}`);
+      return this.#host.onViolation(`cached key ${key} ${flaw}; ${state}: ${told}`);
     }
     this.#lookAtList(copy, maxStalenessMs, due?.positions);
   }
@@ -297,7 +299,9 @@ class Copier {
     if (page === undefined) return;
     for (const [partition, index] of due ?? []) {
       if ((this.#known.get(partition) ?? 0) >= index) continue;
-      return this.#host.onViolation(`a copy lists partition ${partition} older than it says`);
+      return this.#host.onViolation(
+        `cached list of partition ${partition} exceeds its staleness bound`,
+      );
     }
     const listed = page.entries.map(({ key }) => String(key));
     const keys = [...this.#truths.keys()].flatMap((partition) =>
@@ -306,7 +310,7 @@ class Copier {
     if (this.#known.size === this.#truths.size && JSON.stringify(keys) === JSON.stringify(listed)) {
       return;
     }
-    this.#host.onViolation(`a copy lists ${listed}, there are ${keys}`);
+    this.#host.onViolation(`cached list has keys ${listed}, expected ${keys}`);
   }
 
   /**
@@ -324,12 +328,12 @@ class Copier {
     index: number,
     { revision, value, ttlMs = Infinity }: Entry,
   ): string | undefined {
-    if (ttlMs <= 0) return "has outlived its end";
+    if (ttlMs <= 0) return "is served after its expiry";
     const record = this.#recordOf(key, partition);
     if (revision === 0 && this.#isOver(key, partition)) return undefined;
     // A key fetched since the last poll may be newer than the poll's index.
     if (this.#keepsReads && revision > index) return undefined;
-    if (revision !== (record?.revision ?? 0)) return "is of another revision";
+    if (revision !== (record?.revision ?? 0)) return "has the wrong revision";
     if (record === undefined || record.contentType === HASH) return undefined;
     return typeof value !== "string" || record.value === value ? undefined : "differs";
   }

@@ -6,10 +6,10 @@ import { withIdleCluster } from "./idle_cluster.ts";
 import type { SimNode } from "./sim_node.ts";
 import { testSeed } from "../support/seed.ts";
 
-Deno.test("partitions get more copies and fewer again, and no write fails", async () => {
+Deno.test("no write fails while the replication factor is raised and lowered", async () => {
   await withIdleCluster({ nodes: 5, partitions: 8 }, async (cluster) => {
     const [asked, , , , last] = cluster.nodes;
-    await cluster.until("the level is raised", 10_000, () => {
+    await cluster.until("the feature level is raised", 10_000, () => {
       const { level, newest } = cluster.view(asked).featureLevel;
       return level === newest;
     });
@@ -42,12 +42,12 @@ Deno.test("partitions get more copies and fewer again, and no write fails", asyn
   });
 });
 
-Deno.test("copies grow and shrink while nodes are killed, and every write is done and kept", async () => {
+Deno.test("no write fails or is lost when nodes crash during replication factor changes", async () => {
   const seed = testSeed();
   const random = new SeededRandom(seed);
   await withIdleCluster({ nodes: 5, partitions: 8, seed }, async (cluster) => {
     const [asked, ...others] = cluster.nodes;
-    await cluster.until("the level is raised", 10_000, () => {
+    await cluster.until("the feature level is raised", 10_000, () => {
       const { level, newest } = cluster.view(asked).featureLevel;
       return level === newest;
     });
@@ -75,7 +75,7 @@ Deno.test("copies grow and shrink while nodes are killed, and every write is don
         return moves.length === 0 && routing.every(({ replicas }) => replicas.length === copies);
       };
       for (let i = 0; !isThere(); i++) {
-        assert(i < 3000, `not ${copies} copies, seed ${seed}`);
+        assert(i < 3000, `replication factor did not reach ${copies}, seed ${seed}`);
         await write();
         await cluster.run(20);
         // Crash one node at a time, because three replicas tolerate only one failure.
@@ -87,7 +87,7 @@ Deno.test("copies grow and shrink while nodes are killed, and every write is don
       }
     }
     assert(kills > 1, `${kills} kills`);
-    await cluster.until("all are up", 20_000, () => cluster.nodes.every(isUp));
+    await cluster.until("all nodes are ready", 20_000, () => cluster.nodes.every(isUp));
     for (let i = 0; i < writes; i++) {
       const answer = await cluster.fetch(others[i % 4], `/key/k${i}?raw`);
       assertEquals(await answer.text(), `/key/k${i}`, `seed ${seed}`);

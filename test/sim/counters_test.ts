@@ -51,7 +51,7 @@ async function client(cluster: IdleCluster, id: number): Promise<void> {
   }
 }
 
-Deno.test("no increment is lost or doubled while leaders are killed", async () => {
+Deno.test("no increment is lost or applied twice while leaders are killed", async () => {
   const seed = testSeed() % 1e6;
   await withIdleCluster({ nodes: 3, partitions: 1, seed }, async (cluster) => {
     let left = CLIENTS;
@@ -69,9 +69,9 @@ Deno.test("no increment is lost or doubled while leaders are killed", async () =
       await cluster.run(40);
       leader.start();
     }
-    assert(kills >= 3, `only ${kills} kills while clients were at work (seed ${seed})`);
+    assert(kills >= 3, `only ${kills} kills while clients were running (seed ${seed})`);
     await cluster.until(
-      `every increment is decided (seed ${seed})`,
+      `every increment has completed (seed ${seed})`,
       120_000,
       () => left === 0 || cluster.failures.length > 0,
     );
@@ -83,7 +83,7 @@ Deno.test("no increment is lost or doubled while leaders are killed", async () =
   });
 });
 
-Deno.test("below their level the commands are refused for good, and the answer says why", async () => {
+Deno.test("counters, locks and range deletion fail with feature-level below their level", async () => {
   await withCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const older = { oldest: 1, newest: Level.Levels };
     for (const node of cluster.nodes) Object.assign(node.config, { protocol: older });

@@ -44,7 +44,7 @@ async function outcomeOf(width: number, options: CampaignOptions) {
   return { state: { ...state, wallMs: 0 }, isGood, begun };
 }
 
-Deno.test("a campaign comes to the same with any number of runners", async () => {
+Deno.test("a campaign's result does not depend on the number of runners", async () => {
   for (const failuresMax of [1, 2, 3]) {
     const alone = await outcomeOf(1, { ...OPTIONS, failuresMax });
     assertEquals(alone.state.nextSeed, [6, 8, 13][failuresMax - 1]);
@@ -57,14 +57,14 @@ Deno.test("a campaign comes to the same with any number of runners", async () =>
   }
 });
 
-Deno.test("an interrupted campaign counts every seed that it began", async () => {
+Deno.test("an interrupted campaign counts every seed that it started", async () => {
   let asked = 0;
   const { state, begun } = await outcomeOf(3, { ...OPTIONS, stopped: () => ++asked > 4 });
   assertEquals(begun, [1, 2, 3, 4]);
   assertEquals(state.nextSeed, 5);
 });
 
-Deno.test("a crew is no further ahead than it may be", async () => {
+Deno.test("the worker pool runs at most openMax jobs ahead of the caller", async () => {
   let taken = 0;
   const aheads: number[] = [];
   const worker = (job: number) => {
@@ -80,7 +80,7 @@ Deno.test("a crew is no further ahead than it may be", async () => {
   assertEquals(Math.max(...aheads), 3);
 });
 
-Deno.test("a process that dies or hangs is told with its seed, and the next run gets a new one", async () => {
+Deno.test("a worker process that exits or hangs fails its seed and is replaced", async () => {
   const script = Deno.makeTempFileSync({ suffix: ".ts" });
   Deno.writeTextFileSync(
     script,
@@ -99,7 +99,7 @@ Deno.test("a process that dies or hangs is told with its seed, and the next run 
     const [, died, , hung] = results.map(({ failure }) => failure);
     assertEquals([died?.invariant, hung?.invariant], [ENDS, ENDS]);
     assertMatch(died!.message, /exit code 7/);
-    assertMatch(hung!.message, /ended after 5 s/);
+    assertMatch(hung!.message, /killed after 5 s/);
     assertEquals(results.filter(({ failure }) => failure === undefined).length, 3);
   } finally {
     await process.end();

@@ -25,7 +25,7 @@ function scheduleOf(seed: number, fault: Fault, safetyMs = 900): SimSchedule {
   return { ...schedule, faults: [fault] };
 }
 
-Deno.test("a node whose log has rotted anywhere before its durable mark is mended", async () => {
+Deno.test("a node with bit rot before its WAL's durable mark is repaired", async () => {
   let noticed = 0;
   for (let i = 0; i < 8; i++) {
     const fault: Fault = {
@@ -42,10 +42,10 @@ Deno.test("a node whose log has rotted anywhere before its durable mark is mende
     assertEquals(result.failure, undefined, `rot at ${fault.places}`);
     if (result.lines.some((line) => line.includes("acknowledged data is damaged"))) noticed++;
   }
-  assert(noticed >= 6, `damage was noticed in ${noticed} runs`);
+  assert(noticed >= 6, `damage was detected in only ${noticed} runs`);
 });
 
-Deno.test("a node whose snapshot files have rotted gets new ones", async () => {
+Deno.test("a node with corrupt snapshot files gets new snapshots", async () => {
   for (const place of [0.01, 0.5, 0.99]) {
     const fault: Fault = {
       atMs: 700,
@@ -61,12 +61,12 @@ Deno.test("a node whose snapshot files have rotted gets new ones", async () => {
   }
 });
 
-Deno.test("a write of the log that landed elsewhere is noticed at the next start", async () => {
+Deno.test("a misdirected WAL write is detected at the next start", async () => {
   let noticed = 0;
   for (const place of [0.02, 0.1, 0.6]) {
     const fault: Fault = { atMs: 200, kind: "misdirect", node: 2, place, downMs: 50 };
     const result = await runSchedule(scheduleOf(300, fault, 2500), { record: true });
-    assertEquals(result.failure, undefined, `landing at ${place}`);
+    assertEquals(result.failure, undefined, `write misdirected to ${place}`);
     if (result.lines.some((line) => line.includes("acknowledged data is damaged"))) noticed++;
   }
   assert(noticed > 0);
@@ -91,7 +91,7 @@ function replicaLines(): {
   };
 }
 
-Deno.test("what the map names only after a damaged node has come back begins at once", async () => {
+Deno.test("replicas assigned after a damaged node restarts are created immediately", async () => {
   const { created, givenUp, onLog } = replicaLines();
   await withIdleCluster({ nodes: 3, partitions: 3, onLog }, async (cluster) => {
     const [asked, node] = cluster.nodes;
@@ -113,7 +113,7 @@ Deno.test("what the map names only after a damaged node has come back begins at 
   });
 });
 
-Deno.test("a replica whose very creation was in the lost end of the log does not begin anew", async () => {
+Deno.test("a replica whose creation record was lost with the WAL tail is not recreated", async () => {
   const { created, givenUp, onLog } = replicaLines();
   await withIdleCluster({ nodes: 4, partitions: 1, onLog }, async (cluster) => {
     const [asked] = cluster.nodes;
@@ -150,7 +150,7 @@ Deno.test("a replica whose very creation was in the lost end of the log does not
   });
 });
 
-Deno.test("a replica that comes back with an older log than it acknowledged is replaced, not believed", async () => {
+Deno.test("a replica that restarts with an older log than it acknowledged is replaced", async () => {
   await withIdleCluster({ nodes: 3, partitions: 4 }, async (cluster) => {
     const [asked, , old] = cluster.nodes;
     const write = async (round: number) => {
@@ -174,13 +174,13 @@ Deno.test("a replica that comes back with an older log than it acknowledged is r
     old.crash();
     structures.copyDisk(old);
     old.start();
-    await cluster.until("n2 is back", 20_000, isReady);
+    await cluster.until("n2 is ready", 20_000, isReady);
     const before = replicaIds();
     await write(2);
     old.crash();
     old.copyDisk(structures);
     old.start();
-    await cluster.until("its replicas are others now", 60_000, () => {
+    await cluster.until("n2's replicas are replaced", 60_000, () => {
       const now = replicaIds();
       return isReady() && now.size === 5 && [...now].some((id) => !before.has(id));
     });

@@ -280,7 +280,7 @@ export class SimDisk implements Disk {
 
   #file(path: string): SimFile {
     const file = this.#lookup(path);
-    assert(file instanceof SimFile, `${path} is a file`);
+    assert(file instanceof SimFile, `${path} must be a file`);
     return file;
   }
 

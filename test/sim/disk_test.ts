@@ -33,7 +33,7 @@ Deno.test("SimDisk.powerCut() keeps synced bytes and tears unsynced ones by sect
   assertEquals([...seen].sort(), ["11", "110", "112", "12", "120", "122"]);
 });
 
-Deno.test("SimDisk.powerCut() may lose or keep unsynced directory entries, renames as a whole", () => {
+Deno.test("SimDisk.powerCut() may lose unsynced directory entries, but renames are atomic", () => {
   const created = outcomes((random) => {
     const disk = new SimDisk();
     disk.open("a", { create: true }).syncSync();
@@ -53,7 +53,7 @@ Deno.test("SimDisk.powerCut() may lose or keep unsynced directory entries, renam
   assertEquals(renamed, new Set(["a,b", "b"]));
 });
 
-Deno.test("SimDisk.crashProcess() keeps everything written and kills the incarnation", () => {
+Deno.test("SimDisk.crashProcess() keeps all writes and invalidates the process's handles", () => {
   const disk = new SimDisk();
   const mount = disk.mount();
   mount.lock();
@@ -67,7 +67,7 @@ Deno.test("SimDisk.crashProcess() keeps everything written and kills the incarna
   assertEquals(disk.dump().get("a"), ones(10));
 });
 
-Deno.test("SimDisk: what a failed sync covered is not durable, whatever syncs later", async () => {
+Deno.test("SimDisk: writes covered by a failed sync are not made durable by later syncs", async () => {
   const seen = new Set<number>();
   for (let seed = 0; seed < 100; seed++) {
     const disk = new SimDisk();
@@ -86,7 +86,7 @@ Deno.test("SimDisk: what a failed sync covered is not durable, whatever syncs la
   assertEquals(seen, new Set([0, 1]));
 });
 
-Deno.test("SimDisk: a sync covers what was written before it began, not after", async () => {
+Deno.test("SimDisk: a sync covers only the writes made before it started", async () => {
   const seen = new Set<string>();
   for (let seed = 0; seed < 100; seed++) {
     let finish = () => {};
@@ -104,7 +104,7 @@ Deno.test("SimDisk: a sync covers what was written before it began, not after", 
   assertEquals([...seen].sort(), ["1", "10", "11"]);
 });
 
-Deno.test("SimDisk counts its quota in pages and refuses what does not fit", () => {
+Deno.test("SimDisk counts its quota in pages and rejects writes that exceed it", () => {
   const disk = new SimDisk({ quotaBytes: 8192 });
   const file = disk.open("a", { create: true });
   file.writeSync(new Uint8Array(8192), 0);
@@ -116,7 +116,7 @@ Deno.test("SimDisk counts its quota in pages and refuses what does not fit", () 
   assertEquals(disk.freeBytes(), 8192);
 });
 
-Deno.test("SimDisk.rot() and misdirected writes change what is read", () => {
+Deno.test("SimDisk.rot() and misdirected writes corrupt the stored data", () => {
   const disk = new SimDisk();
   const file = disk.open("d", { create: true });
   file.writeSync(ones(4), 0);

@@ -19,11 +19,15 @@ async function restarted(cluster: IdleCluster): Promise<SimNode> {
   node.crash();
   await cluster.run(100);
   node.start();
-  await cluster.scheduler.runUntil("its doors", 5000, () => node.life?.running !== undefined);
+  await cluster.scheduler.runUntil(
+    "the node is listening",
+    5000,
+    () => node.life?.running !== undefined,
+  );
   return node;
 }
 
-Deno.test("a node that has just started answers as soon as it knows the map", async () => {
+Deno.test("a restarted node responds as soon as it has the cluster map", async () => {
   await withIdleCluster({ nodes: 3, partitions: 4 }, async (cluster) => {
     const node = await restarted(cluster);
     const startedMs = cluster.scheduler.nowMs;
@@ -32,11 +36,14 @@ Deno.test("a node that has just started answers as soon as it knows the map", as
     assertEquals((await cluster.fetch(node, "/key/a", { method: "PUT", body: "1" })).status, 201);
     assertEquals(await text("/key/a?raw"), "1");
     assertEquals(JSON.parse(await text("/keys")).keys.length, 1);
-    assert(cluster.scheduler.nowMs - startedMs < 1000, "it waited for longer than for the map");
+    assert(
+      cluster.scheduler.nowMs - startedMs < 1000,
+      "requests kept waiting after the map arrived",
+    );
   });
 });
 
-Deno.test("increments that a node gets while it starts are all counted", async () => {
+Deno.test("increments sent to a starting node are all counted", async () => {
   const first = testSeed();
   for (let seed = first; seed < first + SEEDS; seed++) {
     await withIdleCluster({ nodes: 3, partitions: 4, redis: true, seed }, async (cluster) => {
@@ -53,7 +60,7 @@ Deno.test("increments that a node gets while it starts are all counted", async (
         open--;
       };
       for (let i = 0; i < CLIENTS; i++) user.run(() => void count(i % COUNTERS), open++);
-      await cluster.until("all answers", 60_000, () => open === 0);
+      await cluster.until("all clients have finished", 60_000, () => open === 0);
       for (let i = 0; i < COUNTERS; i++) {
         const found = await cluster.fetch(node, `/key/counter${i}?raw`);
         assertEquals(Number(await found.text()), answered[i], `counter${i}, seed ${seed}`);

@@ -41,13 +41,13 @@ class Keys {
     const { nodes, scheduler } = this.#cluster;
     const putMs = await this.put(nodes[0], key, ttlMs);
     await this.#cluster.run(ttlMs - 100);
-    for (const node of nodes) assert(await this.isThere(node, key), `${key} went early`);
-    assert(scheduler.nowMs < putMs + ttlMs, "the look itself took too long");
+    for (const node of nodes) assert(await this.isThere(node, key), `${key} expired early`);
+    assert(scheduler.nowMs < putMs + ttlMs, "the reads took too long");
     await this.#cluster.run(putMs + ttlMs + VISIBLE_MS - scheduler.nowMs);
-    for (const node of nodes) assert(!await this.isThere(node, key), `${key} is still there`);
+    for (const node of nodes) assert(!await this.isThere(node, key), `${key} did not expire`);
     assert(
       scheduler.nowMs < putMs + ttlMs + VISIBLE_MS + SLACK_MS,
-      "the look itself took too long",
+      "the reads took too long",
     );
   }
 }
@@ -57,7 +57,7 @@ function leaderOf(cluster: IdleCluster): SimNode {
     node.life!.running!.node.hosting!.get(PARTITION)?.kind === "data" &&
     node.life!.running!.node.hosting!.data(PARTITION)!.replica.isLeader
   );
-  assert(leader !== undefined, "nobody leads");
+  assert(leader !== undefined, "the partition has no leader");
   return leader;
 }
 
@@ -74,7 +74,7 @@ async function handOver(cluster: IdleCluster, to: SimNode): Promise<void> {
   );
 }
 
-Deno.test("a key ends when its time does, not at the next tick after it", async () => {
+Deno.test("a key expires at its deadline rather than at the next tick", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const { scheduler } = cluster;
     const keys = new Keys(cluster);
@@ -82,7 +82,7 @@ Deno.test("a key ends when its time does, not at the next tick after it", async 
     const { store } = leader.life!.running!.node.hosting!.data(PARTITION)!.data;
     for (let ttlMs = 100; ttlMs < 150; ttlMs += 7) {
       const putMs = await keys.put(leader, "k", ttlMs);
-      await scheduler.runUntil("the key is gone", 1000, () => store.get("k") === undefined);
+      await scheduler.runUntil("the key has expired", 1000, () => store.get("k") === undefined);
       const lateMs = scheduler.nowMs - putMs - ttlMs;
       assert(lateMs > -COMMIT_MS && lateMs < COMMIT_MS, `${lateMs} ms late`);
     }
@@ -91,7 +91,7 @@ Deno.test("a key ends when its time does, not at the next tick after it", async 
 
 for (const offsetMs of [DAY_MS, -DAY_MS]) {
   const words = offsetMs > 0 ? "a day ahead" : "a day behind";
-  Deno.test(`keys live their time with a wall clock ${words}, whoever leads`, async () => {
+  Deno.test(`TTLs are honoured across leader changes when one wall clock is ${words}`, async () => {
     await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
       const keys = new Keys(cluster);
       const first = leaderOf(cluster);
@@ -102,13 +102,13 @@ for (const offsetMs of [DAY_MS, -DAY_MS]) {
       const putMs = await keys.put(first, "across", 4000);
       await handOver(cluster, odd);
       await cluster.run(putMs + 3900 - cluster.scheduler.nowMs);
-      assert(await keys.isThere(first, "across"), "it went early with the new leader");
+      assert(await keys.isThere(first, "across"), "the key expired early under the new leader");
       await cluster.run(1000);
-      assert(!await keys.isThere(first, "across"), "its time has stopped with the new leader");
+      assert(!await keys.isThere(first, "across"), "the key did not expire under the new leader");
       await keys.livesItsTime("while", 2000);
       await handOver(cluster, first);
       await keys.livesItsTime("after", 2000);
-      assert(await keys.isThere(odd, "steady"), "a key of an hour is gone");
+      assert(await keys.isThere(odd, "steady"), "a key with a one-hour TTL expired");
     });
   });
 }
@@ -122,7 +122,7 @@ async function textOf(cluster: IdleCluster, node: SimNode, path: string): Promis
   return text!;
 }
 
-Deno.test("the time left that is shown passes in a partition where nothing is written", async () => {
+Deno.test("the reported TTL counts down in an idle partition", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const keys = new Keys(cluster);
     const putMs = await keys.put(cluster.nodes[0], "k", 20_000);
@@ -134,14 +134,17 @@ Deno.test("the time left that is shown passes in a partition where nothing is wr
           const ttlMs = Number(/"ttlMs":(\d+)/.exec(text)?.[1]);
           const leftMs = putMs + 20_000 - cluster.scheduler.nowMs;
           // A follower observes an entry's timestamp only at its next tick.
-          assert(Math.abs(ttlMs - leftMs) < 100, `${node.name} ${path}: ${ttlMs}, not ${leftMs}`);
+          assert(
+            Math.abs(ttlMs - leftMs) < 100,
+            `${node.name} ${path}: TTL is ${ttlMs}, expected ${leftMs}`,
+          );
         }
       }
     }
   });
 });
 
-Deno.test("keys keep what a leader's slow disk cost at its election", async () => {
+Deno.test("keys do not expire early after a leader was elected with a slow disk", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const keys = new Keys(cluster);
     const slow = cluster.nodes.find((node) => node !== leaderOf(cluster))!;
@@ -153,6 +156,6 @@ Deno.test("keys keep what a leader's slow disk cost at its election", async () =
     const putMs = await keys.put(slow, "k", 2000);
     await handOver(cluster, other);
     await cluster.run(putMs + 1900 - cluster.scheduler.nowMs);
-    assert(await keys.isThere(slow, "k"), "it went early with the next leader");
+    assert(await keys.isThere(slow, "k"), "the key expired early under the next leader");
   });
 });

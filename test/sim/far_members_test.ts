@@ -7,7 +7,7 @@ import { withIdleCluster } from "./idle_cluster.ts";
 const AWAY_MS = 300;
 const FARTHER_MS = 450;
 
-Deno.test("a far member is warned of once, and never suspected", async () => {
+Deno.test("a high-latency member causes one warning per peer and is never suspected", async () => {
   const lines: { node: string; message: string; fields: Record<string, unknown> }[] = [];
   const onLog = (node: string, message: string, fields: Record<string, unknown>) => {
     lines.push({ node, message, fields });
@@ -22,7 +22,7 @@ Deno.test("a far member is warned of once, and never suspected", async () => {
     };
     moveAway(AWAY_MS);
     const far = cluster.join("far");
-    await cluster.until("it is ready", 60_000, () => {
+    await cluster.until("the far node is ready", 60_000, () => {
       return far.life?.running?.node.api.ready().ready ?? false;
     });
     moveAway(FARTHER_MS);

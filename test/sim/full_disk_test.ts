@@ -39,7 +39,7 @@ async function statuses(cluster: IdleCluster, method: "PUT" | "GET"): Promise<nu
   return [...found].sort();
 }
 
-Deno.test("a node whose disk is full leads nothing, and leadership is left where there is room", async () => {
+Deno.test("leadership moves from nodes with full disks to nodes with free space", async () => {
   await withIdleCluster({ nodes: 3, partitions: 6 }, async (cluster) => {
     const [n0, n1, n2] = cluster.nodes;
     await leads(cluster, { n0: 2, n1: 2, n2: 2 });
@@ -57,7 +57,7 @@ Deno.test("a node whose disk is full leads nothing, and leadership is left where
 
     n0.limitSpace(SHORT_BYTES);
     await cluster.until(
-      "n0 refuses writes",
+      "n0 rejects writes",
       10_000,
       () => n0.life!.running!.node.api.figures().diskLow,
     );

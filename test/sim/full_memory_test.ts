@@ -28,7 +28,7 @@ async function ask(
   }
   let code: string | undefined;
   response.json().then((problem) => code = `${problem.code} ${problem.outcome}`);
-  await cluster.until("the problem", 1000, () => code !== undefined);
+  await cluster.until("the error body", 1000, () => code !== undefined);
   return `${response.status} ${code}`;
 }
 
@@ -40,17 +40,17 @@ async function fill(cluster: IdleCluster, prefix: string): Promise<number> {
     assertEquals(answer, "503 memory-full none");
     return i;
   }
-  throw new Error("the memory is never full");
+  throw new Error("the memory limit was never reached");
 }
 
-Deno.test("a cluster whose memory is full refuses what stores values, and takes it again after deletes", async () => {
+Deno.test("a cluster at its memory limit rejects puts and accepts them again after deletes", async () => {
   const options = { nodes: 3, partitions: 1, memoryMaxBytes: MEMORY_MAX_BYTES };
   await withIdleCluster(options, async (cluster) => {
     const apis = cluster.nodes.map(({ life }) => life!.running!.node.api);
     assertEquals(apis.map((api) => api.figures().memory.isFull), [false, false, false]);
     const count = await fill(cluster, "a");
-    assert(count * VALUE.length <= MEMORY_MAX_BYTES, `${count} values were taken`);
-    assert(count * VALUE.length > MEMORY_MAX_BYTES * 0.8, `only ${count} values were taken`);
+    assert(count * VALUE.length <= MEMORY_MAX_BYTES, `${count} values were accepted`);
+    assert(count * VALUE.length > MEMORY_MAX_BYTES * 0.8, `only ${count} values were accepted`);
     await cluster.run(1000);
 
     for (const node of [0, 1, 2]) {
@@ -70,7 +70,7 @@ Deno.test("a cluster whose memory is full refuses what stores values, and takes 
       assertEquals(await ask(cluster, i % 3, "GET", "/key/a40"), "200");
     }
     await cluster.until(
-      "there is room",
+      "memory is available",
       10_000,
       () => apis.every((api) => !api.figures().memory.isFull),
     );
@@ -78,7 +78,7 @@ Deno.test("a cluster whose memory is full refuses what stores values, and takes 
   });
 });
 
-Deno.test("a follower with less memory than its leader is not filled beyond it, and is told in time", async () => {
+Deno.test("the leader rejects puts when a follower with less memory is full", async () => {
   const options = {
     nodes: 3,
     partitions: 1,
@@ -90,7 +90,11 @@ Deno.test("a follower with less memory than its leader is not filled beyond it, 
     const [small] = apis.slice(2);
     // Nodes exchange memory reports only above the first feature level.
     const { topology } = cluster.nodes[2].life!.running!.node;
-    await cluster.until("the level is raised", 10_000, () => topology.map.level > Level.First);
+    await cluster.until(
+      "the feature level is raised",
+      10_000,
+      () => topology.map.level > Level.First,
+    );
     await cluster.fetch(cluster.nodes[0], "/cluster/transfer", {
       method: "POST",
       headers: { "content-type": "application/json" },
@@ -99,17 +103,17 @@ Deno.test("a follower with less memory than its leader is not filled beyond it, 
     const count = await fill(cluster, "a");
     const { isFull, fill: share } = small.figures().memory;
     // The report can take a tick, during which such a small limit is overshot noticeably.
-    assert(isFull && share < 1.25, `${share} of its memory, ${count} values`);
+    assert(isFull && share < 1.25, `memory usage is ${share} of the limit after ${count} values`);
     assertEquals(apis.map((api) => api.figures().memory.isFull), [false, false, true]);
     // Delete enough to cover the overshoot plus the margin that a full node must free.
     for (let i = 0; i < 48; i++) assertEquals(await ask(cluster, 0, "DELETE", `/key/a${i}`), "200");
-    await cluster.until("there is room", 10_000, () => !small.figures().memory.isFull);
+    await cluster.until("memory is available", 10_000, () => !small.figures().memory.isFull);
     await cluster.run(3000);
     assertEquals(await ask(cluster, 0, "PUT", "/key/b", "v"), "201");
   });
 });
 
-Deno.test("overwriting a few keys for ever fills no memory: the watch history makes room", async () => {
+Deno.test("overwriting a few keys never fills memory, because the watch history is trimmed", async () => {
   const options = { nodes: 3, partitions: 4, memoryMaxBytes: MEMORY_MAX_BYTES };
   await withIdleCluster(options, async (cluster) => {
     const apis = cluster.nodes.map(({ life }) => life!.running!.node.api);

@@ -25,5 +25,5 @@ export function futileCall(keys: readonly string[], random: SeededRandom): HttpC
 /** Describes the violation if the response is not the expected failure, or returns undefined. */
 export function flawOfFutile({ status, body }: Answer): string | undefined {
   if (status === 409 && /"code":"(?:not-a-number|feature-level)"/.test(body)) return undefined;
-  return `a transaction that must fail was answered ${status}: ${body}`;
+  return `a transaction that must fail returned ${status}: ${body}`;
 }

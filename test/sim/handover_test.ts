@@ -19,7 +19,7 @@ function leaderOf(cluster: IdleCluster): SimNode {
   return cluster.nodes.find(({ name }) => counts[name] > 0)!;
 }
 
-Deno.test("a lock goes to the next client with the commit that releases it", async () => {
+Deno.test("a lock passes to the next waiter in the commit that releases it", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const { scheduler } = cluster;
     const { life, config } = leaderOf(cluster);
@@ -45,7 +45,7 @@ Deno.test("a lock goes to the next client with the commit that releases it", asy
     const contend = async () => {
       while (count < HANDOVERS) {
         const { token } = await send("POST", "/lock", { name: "n", wait: 20 });
-        assert(token > last, `token ${token} came after ${last}`);
+        assert(token > last, `fencing token ${token} was issued after ${last}`);
         last = token;
         count++;
         await send("POST", "/lock/release", { name: "n", token });

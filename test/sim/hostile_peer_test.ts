@@ -5,7 +5,7 @@ import { assertEquals } from "@std/assert";
 import { encodeRequest, RequestKind } from "../../src/node/forward.ts";
 import { withIdleCluster } from "./idle_cluster.ts";
 
-Deno.test("a forwarded write that is no command is refused, and nobody ends", async () => {
+Deno.test("a malformed forwarded write is rejected without crashing any node", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const leader = cluster.nodes.find((node) =>
       cluster.replicas([node]).some(({ kind, replica }) => kind === "data" && replica.isLeader)
@@ -18,7 +18,7 @@ Deno.test("a forwarded write that is no command is refused, and nobody ends", as
       transport.request(to, encodeRequest(RequestKind.Write, 1, envelope), 1000).then((result) => {
         kind = result.kind;
       });
-      await cluster.until("an answer", 2000, () => kind !== "");
+      await cluster.until("a response", 2000, () => kind !== "");
       assertEquals(kind, "answered");
     }
     assertEquals((await cluster.fetch(peer, "/key/k", { method: "PUT", body: "v" })).status, 201);

@@ -118,7 +118,7 @@ export class IdleCluster {
   /** Returns the cluster view of `node`. */
   view(node: SimNode): ClusterView {
     const running = node.life?.running;
-    assert(running !== undefined, `${node.name} does not run`);
+    assert(running !== undefined, `${node.name} is not running`);
     return running.node.api.cluster();
   }
 
@@ -144,7 +144,7 @@ export class IdleCluster {
   async atRest(limitMs: number): Promise<void> {
     const running = () => this.nodes.filter(({ life }) => life?.running !== undefined);
     let since = this.scheduler.nowMs;
-    await this.until("the cluster is at rest", limitMs, () => {
+    await this.until("all moves have finished", limitMs, () => {
       const restless = running().some((node) => {
         const { moves, plan } = this.view(node);
         return moves.length > 0 || (plan?.waiting ?? 0) > 0;
@@ -167,7 +167,7 @@ export class IdleCluster {
       json = value;
       read = true;
     });
-    await this.until("the answer's body", 1000, () => read);
+    await this.until("the response body", 1000, () => read);
     return { status: response.status, json };
   }
 
@@ -183,7 +183,10 @@ export class IdleCluster {
     const leaders = new Map<number, number>();
     for (const { partition, replica } of this.replicas(nodes)) {
       const known = leaders.get(partition) ?? replica.leader;
-      assert(known === replica.leader && known !== 0, `partition ${partition} has no one leader`);
+      assert(
+        known === replica.leader && known !== 0,
+        `partition ${partition} has no agreed leader`,
+      );
       leaders.set(partition, known);
     }
     return leaders;
@@ -196,12 +199,12 @@ export class IdleCluster {
   /** Sends a request to `node` and advances simulated time until it responds. */
   async fetch(node: SimNode, path: string, init?: RequestInit): Promise<Response> {
     const { life } = node;
-    assert(life?.handler !== undefined, `${node.name} does not serve`);
+    assert(life?.handler !== undefined, `${node.name} is not serving HTTP`);
     let response: Response | undefined;
     life.incarnation.run(async () => {
       response = await life.handler!(new Request(`http://${node.config.http}${path}`, init));
     });
-    await this.scheduler.runUntil(`an answer to ${path}`, 5000, () => response !== undefined);
+    await this.scheduler.runUntil(`a response to ${path}`, 5000, () => response !== undefined);
     return response!;
   }
 
@@ -228,8 +231,8 @@ export class IdleCluster {
   async settle(): Promise<void> {
     const ready = () =>
       this.nodes.every(({ life }) => life?.running?.node.api.ready().ready ?? false);
-    await this.until("the cluster is there", SLEEP_MS_MAX, ready);
-    await this.until("everything sleeps", SLEEP_MS_MAX, () => this.isAsleep());
+    await this.until("all nodes are ready", SLEEP_MS_MAX, ready);
+    await this.until("all groups are quiesced", SLEEP_MS_MAX, () => this.isAsleep());
   }
 }
 

@@ -51,7 +51,7 @@ export class Injector {
     const { scheduler, network, nodes, trace } = this.#scene;
     this.#healed = true;
     trace.note(scheduler.nowMs, "sim", "healed");
-    this.#scene.recorder?.mark("fault", undefined, "everything heals");
+    this.#scene.recorder?.mark("fault", undefined, "all faults healed");
     network.healAll();
     if (lost !== undefined) {
       lost.crash();

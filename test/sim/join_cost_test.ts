@@ -62,7 +62,7 @@ Deno.test("adding a node under load fails no request and at most doubles the 99t
     const joinedMs = cluster.scheduler.nowMs;
     cluster.join("n3");
     const [asked] = cluster.nodes;
-    await cluster.until("n3 has its share", 60_000, () => {
+    await cluster.until("n3 has its share of replicas", 60_000, () => {
       const { moves } = cluster.view(asked);
       return moves.length === 0 && cluster.replicaCounts(asked).n3 === 6;
     });

@@ -162,12 +162,12 @@ function flawBetween(
     if (ttlMs === undefined) return undefined; // the linearizability model checks this
     const ageMs = seen.returnMs! - put.callMs;
     if (wallSetBack || ageMs >= ttlMs / DRIFT - STEP_MS_MAX) return undefined;
-    return `gone ${ageMs.toFixed(0)} ms after a put for ${ttlMs} ms`;
+    return `expired ${ageMs.toFixed(0)} ms after a put with a TTL of ${ttlMs} ms`;
   }
   if (absent === false && ttlMs !== undefined) {
     const heldMs = seen.callMs - Math.max(put.returnMs!, lastElectionMs);
     if (heldMs <= ttlMs * DRIFT + VISIBLE_MS_MAX) return undefined;
-    return `still there ${heldMs.toFixed(0)} ms after a put for ${ttlMs} ms`;
+    return `still present ${heldMs.toFixed(0)} ms after a put with a TTL of ${ttlMs} ms`;
   }
   return undefined;
 }

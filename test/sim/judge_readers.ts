@@ -123,12 +123,12 @@ export function findReaderFlaw(
 
 /** Checks a page's size, prefix and key order. */
 function pageFlaw({ reverse, limit, behind, records }: SeenPage): string | undefined {
-  if (records.length > limit) return `a page of ${limit} holds ${records.length} keys`;
+  if (records.length > limit) return `a page with limit ${limit} has ${records.length} keys`;
   let last = behind;
   for (const { key } of records) {
-    if (!key.startsWith(PLAIN_PREFIX)) return `a scan of ${PLAIN_PREFIX}… gives ${key}`;
+    if (!key.startsWith(PLAIN_PREFIX)) return `a scan of prefix ${PLAIN_PREFIX} returned ${key}`;
     if (last !== undefined && isBehind(key, last, reverse)) {
-      return `a scan gives ${key} after ${last}, ${reverse ? "downwards" : "upwards"}`;
+      return `${reverse ? "descending" : "ascending"} scan returned ${key} after ${last}`;
     }
     last = key;
   }
@@ -183,7 +183,9 @@ function staleFlaw(
     return { invariant: "sessions never run backwards", message };
   }
   if (maxStalenessMs !== undefined && !(ageMs !== undefined && ageMs <= maxStalenessMs)) {
-    const message = `${told}, ${ageMs ?? "nobody knows how many"} ms old, not ${maxStalenessMs}`;
+    const message = `${told} with staleness ${
+      ageMs ?? "unknown"
+    } ms, but the bound is ${maxStalenessMs} ms`;
     return { invariant: "no older than promised", message };
   }
   if (ageMs !== undefined) {
@@ -193,7 +195,8 @@ function staleFlaw(
         change.partition === partition && change.returnMs < sinceMs && change.revision > index
       );
       if (missed === undefined) continue;
-      const message = `${told}, at most ${ageMs} ms old, without revision ${missed.revision} ` +
+      const message =
+        `${told} with staleness ${ageMs} ms, but missed revision ${missed.revision} ` +
         `of ${written}, acknowledged at ${missed.returnMs.toFixed(0)} ms`;
       return { invariant: "no older than promised", message };
     }
@@ -206,8 +209,10 @@ function staleFlaw(
     : record.revision < last.revision ||
       (record.revision === last.revision && record.value !== last.value);
   if (!isOther) return undefined;
-  const message = `${told} as ${JSON.stringify(record)}, not as ${JSON.stringify(last)}`;
-  return { invariant: "a stale read is a state that was", message };
+  const message = `${told} and returned ${JSON.stringify(record)}, expected ${
+    JSON.stringify(last)
+  }`;
+  return { invariant: "a stale read returns a past state", message };
 }
 
 // ------------------------------------------------------------------------------------------ watches

@@ -48,7 +48,7 @@ const PAGE: SeenPage = {
   applied: { [PARTITION]: 6 },
 };
 
-Deno.test("judge() finds a key that a scan leaves out", () => {
+Deno.test("judge() detects a key missing from a scan", () => {
   assertEquals(judge(TWO_KEYS, CALM, seen({ pages: [PAGE] })).failure, undefined);
   const short = { ...PAGE, records: PAGE.records.slice(0, 1) };
   const { failure } = judge(TWO_KEYS, CALM, seen({ pages: [short] }));
@@ -58,12 +58,18 @@ Deno.test("judge() finds a key that a scan leaves out", () => {
   assertEquals(judge(TWO_KEYS, CALM, seen({ pages: [first] })).failure, undefined);
 });
 
-Deno.test("findReaderFlaw() finds a key that a scan gives twice or out of order", () => {
+Deno.test("findReaderFlaw() detects duplicate or misordered keys in a scan", () => {
   const flawOf = (page: SeenPage) => findReaderFlaw(seen({ pages: [page] }), TWO_KEYS)?.message;
   assertEquals(flawOf(PAGE), undefined);
-  assertStringIncludes(flawOf({ ...PAGE, behind: "k0" }) ?? "", "gives k0 after k0, upwards");
-  assertStringIncludes(flawOf({ ...PAGE, reverse: true }) ?? "", "gives k1 after k0, downwards");
-  assertStringIncludes(flawOf({ ...PAGE, limit: 1 }) ?? "", "a page of 1 holds 2");
+  assertStringIncludes(
+    flawOf({ ...PAGE, behind: "k0" }) ?? "",
+    "ascending scan returned k0 after k0",
+  );
+  assertStringIncludes(
+    flawOf({ ...PAGE, reverse: true }) ?? "",
+    "descending scan returned k1 after k0",
+  );
+  assertStringIncludes(flawOf({ ...PAGE, limit: 1 }) ?? "", "a page with limit 1 has 2");
 });
 
 const READ: SeenStale = {
@@ -81,19 +87,19 @@ const READ: SeenStale = {
   minApplied: undefined,
 };
 
-Deno.test("findReaderFlaw() finds stale reads that break their promise", () => {
+Deno.test("findReaderFlaw() detects stale reads that violate their guarantees", () => {
   const flawOf = (read: SeenStale) => findReaderFlaw(seen({ stale: [read] }), TWO_KEYS)?.invariant;
   // Revision 6 was acknowledged at 110 ms: 190 ms before the read.
   assertEquals(flawOf(READ), undefined);
   assertEquals(flawOf({ ...READ, ageMs: 100 }), "no older than promised");
   assertEquals(flawOf({ ...READ, maxStalenessMs: 150 }), "no older than promised");
   assertEquals(flawOf({ ...READ, minApplied: 6 }), "sessions never run backwards");
-  assertEquals(flawOf({ ...READ, record: undefined }), "a stale read is a state that was");
+  assertEquals(flawOf({ ...READ, record: undefined }), "a stale read returns a past state");
   const other = { key: "k0", value: "c", revision: 5 };
-  assertEquals(flawOf({ ...READ, record: other }), "a stale read is a state that was");
+  assertEquals(flawOf({ ...READ, record: other }), "a stale read returns a past state");
 });
 
-Deno.test("findReaderFlaw() finds changes that a watch leaves out or tells twice", () => {
+Deno.test("findReaderFlaw() detects missing and duplicate watch events", () => {
   const event = (key: string, value: string, revision: number) =>
     ({ kind: "put", key, value, revision, subIndex: 0 }) as const;
   const flawOf = (...sessions: ToldSession[]) => {

@@ -31,7 +31,7 @@ function calls(
 const put = (value: string): KvInput => ({ f: "put", key: "x0", value, ttl: 1 });
 const get: KvInput = { f: "get", key: "x0" };
 
-Deno.test("judge() finds a value that nobody is known to have written", () => {
+Deno.test("judge() detects a read of a value that was never written", () => {
   const history = calls(
     [0, { f: "put", key: "k0", value: "v1" }, { status: 201, revision: 1 }],
     [100, { f: "get", key: "k0" }, { status: 200, value: "v2", revision: 2 }],
@@ -46,7 +46,7 @@ Deno.test("judge() finds a value that nobody is known to have written", () => {
   assertEquals(judge(explained, CALM).failure, undefined);
 });
 
-Deno.test("judge() finds an answer that no such call can have", () => {
+Deno.test("judge() detects a response that is invalid for its call", () => {
   const { failure } = judge(
     calls([0, { f: "delete", key: "k0" }, { status: 201, revision: 1 }]),
     CALM,
@@ -54,7 +54,7 @@ Deno.test("judge() finds an answer that no such call can have", () => {
   assertEquals(failure?.invariant, "answers make sense");
 });
 
-Deno.test("judge() finds an order of applied positions that is not one of the answers", () => {
+Deno.test("judge() detects applied indexes that contradict the responses", () => {
   const [first, second] = calls(
     [0, { f: "put", key: "k0", value: "v1" }, { status: 201, revision: 1 }],
     [100, { f: "get", key: "k0" }, { status: 200, value: "v1", revision: 1 }],
@@ -67,12 +67,15 @@ Deno.test("judge() finds an order of applied positions that is not one of the an
   assertEquals(judge(swapped, CALM).failure?.invariant, "linearizable");
 });
 
-Deno.test("findExpiryFlaw() finds keys that vanish early, unless a clock was set back", () => {
+Deno.test("findExpiryFlaw() detects early expiry unless a clock was set back", () => {
   const early = calls(
     [0, put("v1"), { status: 201, revision: 1 }, 5000],
     [1000, get, { status: 404 }],
   );
-  assertStringIncludes(findExpiryFlaw(early, CALM) ?? "", "gone 1010 ms after a put for 5000 ms");
+  assertStringIncludes(
+    findExpiryFlaw(early, CALM) ?? "",
+    "expired 1010 ms after a put with a TTL of 5000 ms",
+  );
   assertEquals(findExpiryFlaw(early, { ...CALM, wallSetBack: true }), undefined);
   const due = calls(
     [0, put("v1"), { status: 201, revision: 1 }, 5000],
@@ -87,11 +90,11 @@ Deno.test("findExpiryFlaw() finds keys that vanish early, unless a clock was set
   assertEquals(findExpiryFlaw(doubtful, CALM), undefined);
 });
 
-Deno.test("findExpiryFlaw() finds keys that outlive their time while a leader is in place", () => {
+Deno.test("findExpiryFlaw() detects keys that outlive their TTL under a stable leader", () => {
   const late = calls(
     [0, put("v1"), { status: 201, revision: 1 }, 1000],
     [3000, get, { status: 200, value: "v1", revision: 1 }],
   );
-  assertStringIncludes(findExpiryFlaw(late, CALM) ?? "", "still there");
+  assertStringIncludes(findExpiryFlaw(late, CALM) ?? "", "still present");
   assertEquals(findExpiryFlaw(late, { ...CALM, lastElectionMs: 2500 }), undefined);
 });

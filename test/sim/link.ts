@@ -57,7 +57,7 @@ export class DirectedLink {
    */
   lateFrames(first: number, random: SeededRandom): Uint8Array[] {
     const late: Uint8Array[] = [];
-    // Only Raft and ping frames show that the handshake is over, so inject only after those.
+    // Only Raft and ping frames show that the handshake has finished, so inject only after those.
     if (first !== FrameType.Raft && first !== FrameType.Ping) return late;
     while (this.#frames.length > 0 && late.length < 8 && random.chance(this.lateFrameChance)) {
       late.push(random.pick(this.#frames));

@@ -65,7 +65,7 @@ async function work(api: NodeService, taken: string[]): Promise<boolean> {
   return true;
 }
 
-Deno.test("each job of a long queue is taken once, whichever leaders die", async () => {
+Deno.test("each job in a large list is taken once while leaders crash", async () => {
   const protocol = { oldest: Level.First, newest: Level.LongValues };
   const options = { nodes: 3, partitions: 1, protocol };
   await withIdleCluster(options, async (cluster) => {
@@ -101,11 +101,11 @@ Deno.test("each job of a long queue is taken once, whichever leaders die", async
       await cluster.run(700);
       leader.start();
       const isUp = () => leader.life?.running?.node.api.ready().ready ?? false;
-      await cluster.until("it is back", 20_000, isUp);
+      await cluster.until("the old leader is ready", 20_000, isUp);
       begin(leader);
     }
-    await cluster.until("all is done", 120_000, () => isEmpty);
-    await cluster.until("everything sleeps", 20_000, () => cluster.isAsleep());
+    await cluster.until("the queue is empty", 120_000, () => isEmpty);
+    await cluster.until("all groups are quiesced", 20_000, () => cluster.isAsleep());
     assertEquals(new Set(taken).size, taken.length);
     const images = cluster.nodes.map((node) => {
       const store = storeOf(node)!;

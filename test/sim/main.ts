@@ -21,26 +21,28 @@ import { isThemeName } from "./themes.ts";
 
 const HELP = `Usage: deno task sim [options]
 
-  --seeds A..B      seeds to run                            [1..100]
-  --seed N          one seed; with --out its events, schedule, calls and picture are left
-  --schedule FILE   one schedule, as left by a failing seed
-  --minutes M       end after M minutes
-  --jobs N          seeds at a time, each in a process of its own; what is said does not depend on it
-                    [the machine's cores, fewer where memory doesn't allow for them]
-  --nodes N         a cluster of N nodes, whatever a seed draws
-  --partitions N    likewise partitions
-  --theme NAME      every seed has the plot of this theme (themes.ts)
-  --rate N          client operations of all kinds a simulated second, and no readers beside them
-  --shrink          make the schedule of a failing seed small
-  --out DIR         where failing seeds and the state of the campaign are left   [out/sim]
-  --resume DIR      go on with the campaign that was left in DIR
-  --stop-after N    failing seeds after which the campaign ends                  [1]
-  --mutant NAME     on a copy of the tree with this known bug (deno task mutants --list)
-  --help
+Runs the deterministic simulator on a range of seeds and reports the seeds that fail.
 
-An interrupted campaign ends behind the seeds that run; --resume goes on with it.
+  --seeds A..B      Range of seeds to run [1..100]
+  --seed N          Run one seed; with --out, save its events, schedule, calls and diagram
+  --schedule FILE   Run a schedule saved by a failing seed
+  --minutes M       Stop after M minutes
+  --jobs N          Number of seeds to run in parallel processes; does not affect the results
+                    [number of CPU cores, limited by available memory]
+  --nodes N         Use N nodes for every seed
+  --partitions N    Use N partitions for every seed
+  --theme NAME      Use this fault theme for every seed (see test/sim/themes.ts)
+  --rate N          Run N operations per simulated second, with no readers or lock clients
+  --shrink          Minimize the schedule of a failing seed
+  --out DIR         Directory for failure reports and campaign state [out/sim]
+  --resume DIR      Resume the campaign saved in DIR
+  --stop-after N    Stop the campaign after N failing seeds [1]
+  --mutant NAME     Run on a copy of the tree with this injected bug (deno task mutants --list)
+  --help            Show this help
 
-Exit codes: 0 no property was broken, 1 a seed failed, 64 usage, 130 interrupted.`;
+An interrupted campaign finishes its running seeds and can be continued with --resume.
+
+Exit codes: 0 all seeds passed, 1 a seed failed, 64 usage error, 130 interrupted.`;
 
 const EXIT_FAILED = 1;
 const EXIT_USAGE = 64;
@@ -92,14 +94,14 @@ type Flags = ReturnType<typeof readFlags>;
 function whole(name: string, text: string, least: number, most: number): number {
   const value = Number(text);
   if (!Number.isInteger(value) || value < least || value > most) {
-    throw new UsageError(`--${name} takes a whole number from ${least} to ${most}: got ${text}`);
+    throw new UsageError(`Invalid --${name} ${text}: expected an integer from ${least} to ${most}`);
   }
   return value;
 }
 
 function fixedOf({ nodes, partitions, rate, theme }: Flags): FixedFlags {
   if (theme !== undefined && !isThemeName(theme)) {
-    throw new UsageError(`--theme takes the name of one: got ${theme}`);
+    throw new UsageError(`Invalid --theme ${theme}: expected a theme name from test/sim/themes.ts`);
   }
   return {
     ...(theme === undefined ? {} : { theme }),
@@ -112,14 +114,16 @@ function fixedOf({ nodes, partitions, rate, theme }: Flags): FixedFlags {
 function seedsOf(text: string): [number, number] {
   const match = /^(\d+)\.\.(\d+)$/.exec(text);
   if (match === null || Number(match[1]) > Number(match[2])) {
-    throw new UsageError(`--seeds takes a range such as 1..1000: got ${text}`);
+    throw new UsageError(`Invalid --seeds ${text}: expected a range such as 1..1000`);
   }
   return [Number(match[1]), Number(match[2])];
 }
 
 function optionsOf(flags: Flags): CampaignOptions {
   const minutes = flags.minutes === undefined ? Infinity : Number(flags.minutes);
-  if (!(minutes > 0)) throw new UsageError(`--minutes takes a number: got ${flags.minutes}`);
+  if (!(minutes > 0)) {
+    throw new UsageError(`Invalid --minutes ${flags.minutes}: expected a positive number`);
+  }
   return {
     out: flags.resume ?? flags.out ?? DEFAULT_OUT,
     minutes,
@@ -142,7 +146,7 @@ function readGiven<T>(flag: string, file: string, read: (file: string) => T): T 
 function readSchedule(file: string): SimSchedule {
   const schedule: SimSchedule = JSON.parse(Deno.readTextFileSync(file));
   if (typeof schedule?.seed === "number" && Array.isArray(schedule.faults)) return schedule;
-  throw new Error("it is no schedule");
+  throw new Error("the file is not a schedule");
 }
 
 function messageOf(cause: unknown): string {
@@ -206,7 +210,7 @@ async function runOne(
   } else if (flags.out !== undefined) {
     const folder = `${flags.out}/seed-${schedule.seed}`;
     writeReport(folder, schedule, result);
-    console.log(`  left in ${folder}`);
+    console.log(`  report saved in ${folder}`);
   }
   return failure === undefined;
 }

@@ -3,9 +3,9 @@
 import { assertEquals } from "@std/assert";
 import { withIdleCluster } from "./idle_cluster.ts";
 
-Deno.test("a pause of a second costs a node with many groups no leadership", async () => {
+Deno.test("a one-second pause of a node with many groups causes no election", async () => {
   await withIdleCluster({ nodes: 3, partitions: 140 }, async (cluster) => {
-    await cluster.until("leaders are even", 60_000, () => {
+    await cluster.until("leaders are balanced", 60_000, () => {
       return Object.values(cluster.leaderCounts()).every((count) => count > 40);
     });
     await cluster.run(6_000);

@@ -29,7 +29,7 @@ function spread(counts: Record<string, number>): number {
   return Math.max(...values) - Math.min(...values);
 }
 
-Deno.test("a joining node gets its share of replicas and leaders, and no more moves than it takes", async () => {
+Deno.test("a joining node gets its share of replicas and leaders with a minimal number of moves", async () => {
   await withIdleCluster({ nodes: 3, partitions: 16 }, async (cluster) => {
     await fill(cluster);
     const moved = new Set<string>();
@@ -40,19 +40,21 @@ Deno.test("a joining node gets its share of replicas and leaders, and no more mo
       }
       const ready = node.life?.running?.node.api.ready().ready ?? false;
       const done = ready && spread(cluster.replicaCounts(cluster.nodes[0])) <= 1;
-      if (!done) assertEquals(cluster.leaderCounts().n3 ?? 0, 0, "leaders are evened out last");
+      if (!done) {
+        assertEquals(cluster.leaderCounts().n3 ?? 0, 0, "leaders must be balanced after replicas");
+      }
       return done;
     });
     await cluster.atRest(20_000);
     assertEquals(cluster.replicaCounts(node), { n0: 12, n1: 12, n2: 12, n3: 12 });
     assert(moved.size <= Math.ceil(16 * 3 / 4) + 1, `${moved.size} moves`);
-    await cluster.until("leaders are even", 30_000, () => spread(cluster.leaderCounts()) <= 1);
+    await cluster.until("leaders are balanced", 30_000, () => spread(cluster.leaderCounts()) <= 1);
     await assertFull(cluster, node);
-    await cluster.until("everything sleeps", 20_000, () => cluster.isAsleep());
+    await cluster.until("all groups are quiesced", 20_000, () => cluster.isAsleep());
   });
 });
 
-Deno.test("a drained node ends with no replicas, says so, and takes part again when activated", async () => {
+Deno.test("a drained node gives up its data replicas and gets replicas again when activated", async () => {
   await withIdleCluster({ nodes: 4, partitions: 8 }, async (cluster) => {
     await fill(cluster);
     const [asked, drained] = cluster.nodes;
@@ -79,12 +81,12 @@ Deno.test("a drained node ends with no replicas, says so, and takes part again w
   });
 });
 
-Deno.test("a removed node hands everything over and is no member any more", async () => {
+Deno.test("a removed node hands over its replicas and leaves the cluster", async () => {
   await withIdleCluster({ nodes: 4, partitions: 8 }, async (cluster) => {
     await fill(cluster);
     const [asked, removed] = cluster.nodes;
     await cluster.post(removed, "/cluster/members", { action: "remove", node: "n1" });
-    await cluster.until("n1 is gone", 30_000, () => {
+    await cluster.until("n1 is removed", 30_000, () => {
       return !cluster.view(asked).members.some(({ name }) => name === "n1");
     });
     removed.powerCut(false);
@@ -93,7 +95,7 @@ Deno.test("a removed node hands everything over and is no member any more", asyn
   });
 });
 
-Deno.test("what would cost a partition its quorum, or the last copy, is refused with the reason", async () => {
+Deno.test("a removal or drain that would lose a quorum or the last replica is rejected", async () => {
   await withIdleCluster({ nodes: 3, partitions: 4 }, async (cluster) => {
     const [asked, , down] = cluster.nodes;
     const change = (body: unknown) => cluster.post(asked, "/cluster/members", body);
@@ -109,9 +111,9 @@ Deno.test("what would cost a partition its quorum, or the last copy, is refused 
     }
     assertEquals((await change({ action: "remove", node: "nobody" })).status, 404);
     assertEquals((await change({ action: "remove", node: "n2" })).status, 200);
-    await cluster.until("n2 is gone", 30_000, () => cluster.view(asked).members.length === 2);
+    await cluster.until("n2 is removed", 30_000, () => cluster.view(asked).members.length === 2);
     assertEquals((await change({ action: "remove", node: "n1" })).status, 200);
-    await cluster.until("n1 is gone", 30_000, () => cluster.view(asked).members.length === 1);
+    await cluster.until("n1 is removed", 30_000, () => cluster.view(asked).members.length === 1);
     const last = await change({ action: "remove", node: "n0" });
     assertEquals(last.status, 409);
     assertMatch(last.json.detail, /last active member/);
@@ -121,7 +123,7 @@ Deno.test("what would cost a partition its quorum, or the last copy, is refused 
 
 // With the seeds other than 1, placement prefers the replica's original node.
 for (const seed of [1, 2, 10, 11]) {
-  Deno.test(`a replica is moved by hand and stays, or is refused with the reason, seed ${seed}`, () =>
+  Deno.test(`a manual replica move persists, and invalid moves are rejected, seed ${seed}`, () =>
     moveByHand(seed));
 }
 
@@ -151,14 +153,14 @@ async function moveByHand(seed: number): Promise<void> {
     );
     const lost = cluster.nodes.find(({ name }) => name === free)!;
     lost.crash();
-    await cluster.until("its silence is noticed", 10_000, () => {
+    await cluster.until("the node is seen as unreachable", 10_000, () => {
       const { reachable, gossip } = cluster.view(asked).members.find(({ name }) => name === free)!;
       return !reachable && gossip !== "alive";
     });
     await refused({ from: holders[0], to: free }, 409, /is unreachable/);
     lost.start();
     await cluster.until(
-      "it is back",
+      "all nodes are ready",
       10_000,
       () => cluster.nodes.every(({ life }) => life?.running?.node.api.ready().ready ?? false),
     );
@@ -172,7 +174,7 @@ async function moveByHand(seed: number): Promise<void> {
   });
 }
 
-Deno.test("leadership is handed over by any node that is asked, or refused with the reason", async () => {
+Deno.test("any node can transfer leadership to a voter, and a non-voter target is rejected", async () => {
   await withIdleCluster({ nodes: 4, partitions: 4 }, async (cluster) => {
     await cluster.run(10_000);
     const view = cluster.view(cluster.nodes[0]);
@@ -197,7 +199,7 @@ Deno.test("leadership is handed over by any node that is asked, or refused with 
   });
 });
 
-Deno.test("a node of five lost for ever: every partition has three replicas again without a hand", async () => {
+Deno.test("every partition automatically regains three replicas after one of five nodes is lost", async () => {
   await withIdleCluster({ nodes: 5, partitions: 10, deadAfterMs: 3000 }, async (cluster) => {
     await fill(cluster);
     const [asked, , , , lost] = cluster.nodes;
@@ -207,18 +209,18 @@ Deno.test("a node of five lost for ever: every partition has three replicas agai
         const gone = cluster.view(asked).members.find(({ name }) => name === "n4")!.nodeId;
         return replicas.length === 3 && !replicas.includes(gone);
       });
-    await cluster.until("three replicas each", 60_000, whole);
+    await cluster.until("every partition has three replicas", 60_000, whole);
     await cluster.atRest(30_000);
     const counts = cluster.replicaCounts(asked);
     assertEquals(counts.n4, 0);
     delete counts.n4;
     assert(spread(counts) <= 1, JSON.stringify(counts));
     await assertFull(cluster, asked);
-    await cluster.until("leaders are even", 30_000, () => spread(cluster.leaderCounts()) <= 1);
+    await cluster.until("leaders are balanced", 30_000, () => spread(cluster.leaderCounts()) <= 1);
   });
 });
 
-Deno.test("a lost node of three can be removed, and one with its name comes in its place", async () => {
+Deno.test("one lost node of three can be removed and replaced by a node with the same name", async () => {
   await withIdleCluster({ nodes: 3, partitions: 4, deadAfterMs: 3000 }, async (cluster) => {
     await fill(cluster);
     const [asked, , lost] = cluster.nodes;
@@ -227,7 +229,7 @@ Deno.test("a lost node of three can be removed, and one with its name comes in i
     await cluster.run(6000);
     const removed = await cluster.post(asked, "/cluster/members", { action: "remove", node: "n2" });
     assertEquals(removed.status, 200, JSON.stringify(removed.json));
-    await cluster.until("it is no member any more", 20_000, () => {
+    await cluster.until("n2 is removed", 20_000, () => {
       return cluster.view(asked).members.every(({ name }) => name !== "n2");
     });
     lost.wipe();
@@ -239,30 +241,42 @@ Deno.test("a lost node of three can be removed, and one with its name comes in i
   });
 });
 
-Deno.test("a node that was removed learns of it, and refuses at once", async () => {
+Deno.test("a removed node learns of its removal and rejects requests immediately", async () => {
   await withIdleCluster({ nodes: 4, partitions: 4 }, async (cluster) => {
     const [asked, , , removed] = cluster.nodes;
     await cluster.post(asked, "/cluster/members", { action: "remove", node: removed.name });
-    await cluster.until("it is no member", 60_000, () => cluster.view(asked).members.length === 3);
+    await cluster.until(
+      "the node is removed",
+      60_000,
+      () => cluster.view(asked).members.length === 3,
+    );
     const reasonOf = () => removed.life?.running?.node.api.ready().reason;
-    await cluster.until("it knows", 10_000, () => reasonOf() === "not a member of the cluster");
+    await cluster.until(
+      "the node knows of its removal",
+      10_000,
+      () => reasonOf() === "not a member of the cluster",
+    );
     const beganMs = cluster.scheduler.nowMs;
     const { status } = await cluster.fetch(removed, "/key/k", { method: "PUT", body: "v" });
     assertEquals(status, 503);
-    assert(cluster.scheduler.nowMs - beganMs < 200, "without waiting for anybody");
+    assert(cluster.scheduler.nowMs - beganMs < 200, "the rejection must be immediate");
   });
 });
 
-Deno.test("a removed node that starts on its old data ends, and says what to do", async () => {
+Deno.test("a removed node restarted with its old data exits with instructions", async () => {
   await withIdleCluster({ nodes: 4, partitions: 4 }, async (cluster) => {
     const [asked, , , removed] = cluster.nodes;
     removed.crash();
     await cluster.run(2000);
     await cluster.post(asked, "/cluster/members", { action: "remove", node: removed.name });
-    await cluster.until("it is no member", 60_000, () => cluster.view(asked).members.length === 3);
+    await cluster.until(
+      "the node is removed",
+      60_000,
+      () => cluster.view(asked).members.length === 3,
+    );
     await whileOneEnds(async () => {
       removed.start();
-      await cluster.until("it ends", 30_000, () => cluster.failures.length > 0);
+      await cluster.until("the node exits", 30_000, () => cluster.failures.length > 0);
     });
     assertMatch(
       cluster.failures.pop()!,
@@ -271,6 +285,6 @@ Deno.test("a removed node that starts on its old data ends, and says what to do"
     removed.wipe();
     removed.start();
     const isReady = () => removed.life?.running?.node.api.ready().ready ?? false;
-    await cluster.until("it is a member again", 60_000, isReady);
+    await cluster.until("the node has rejoined", 60_000, isReady);
   });
 });

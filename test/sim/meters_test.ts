@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { withIdleCluster } from "./idle_cluster.ts";
 
-Deno.test("reads, applies, elections and remembered outcomes are counted where they happen", async () => {
+Deno.test("metrics count reads, applies, elections and cached idempotent results", async () => {
   await withIdleCluster({ nodes: 3, partitions: 2 }, async (cluster) => {
     for (let i = 0; i < 8; i++) {
       const headers = { "idempotency-key": `k${i}` };
@@ -18,14 +18,18 @@ Deno.test("reads, applies, elections and remembered outcomes are counted where t
     const apis = cluster.nodes.map(({ life }) => life!.running!.node.api);
     for (const { meters } of apis) {
       assert(meters.apply.count > 0);
-      assert(meters.election.count >= 2, "every partition found its first leader");
+      assert(meters.election.count >= 2, "each partition's first election must be counted");
     }
     const rounds = apis.reduce((sum, { meters }) => sum + meters.readIndex.count, 0);
-    assert(rounds >= 8, `${rounds} rounds of ReadIndex for 8 reads, one after the other`);
+    assert(rounds >= 8, `${rounds} ReadIndex rounds for 8 sequential reads`);
     const rememberedBy = (api: typeof apis[0]) =>
       api.figures().partitions.reduce((sum, one) => sum + one.rememberedOutcomes, 0);
     // Followers learn of the last commit slightly later.
-    await cluster.until("all outcomes", 100, () => apis.every((api) => rememberedBy(api) === 8));
+    await cluster.until(
+      "every node has cached all results",
+      100,
+      () => apis.every((api) => rememberedBy(api) === 8),
+    );
     for (const { partitions } of apis.map((api) => api.figures())) {
       assert(partitions.every((one) => one.historyBytes > 0 && one.proposals === 0));
     }

@@ -50,14 +50,14 @@ async function together(cluster: IdleCluster, works: [SimNode, () => Promise<voi
   for (const [node, work] of works) {
     node.life!.incarnation.run(() => void work().finally(() => open--));
   }
-  await cluster.until("all is done", 60_000, () => open === 0);
+  await cluster.until("all tasks have finished", 60_000, () => open === 0);
 }
 
 function pause(cluster: IdleCluster, delayMs: number): Promise<void> {
   return new Promise((resolve) => cluster.scheduler.schedule(delayMs, resolve));
 }
 
-Deno.test("the accounts of any moment add up, and what was written first is there first", async () => {
+Deno.test("consistent cuts preserve the account total and the order of writes", async () => {
   await withIdleCluster({ nodes: 3, partitions: 5 }, async (cluster) => {
     const [first, second, third] = cluster.nodes;
     const opening = ACCOUNTS.map((key) => ({ op: "put", key, value: String(OPENING) }));
@@ -114,7 +114,7 @@ Deno.test("the accounts of any moment add up, and what was written first is ther
       [third, watch],
     ]);
     assert(transfers > 50, `${transfers} transfers`);
-    assert(longestMs < 100, `a write has waited for ${longestMs} ms`);
+    assert(longestMs < 100, `a write took ${longestMs} ms`);
     const seen = new Set<string>();
     for (const moment of moments) {
       const values = valuesAt(cluster, moment);
@@ -124,13 +124,13 @@ Deno.test("the accounts of any moment add up, and what was written first is ther
       assert(earlier === later || earlier === later + 1, `${earlier}, then ${later}`);
       seen.add(balances.join());
     }
-    assert(seen.size > 6, "moments differ");
+    assert(seen.size > 6, "the cuts must differ");
     assertEquals(sums, sums.map(() => ACCOUNTS.length * OPENING));
     assert(sums.length > 1, `${sums.length} lists`);
   });
 });
 
-Deno.test("a list of one moment goes on when other nodes lead", async () => {
+Deno.test("a snapshot scan continues across leader changes", async () => {
   await withIdleCluster({ nodes: 3, partitions: 4 }, async (cluster) => {
     const [first] = cluster.nodes;
     const keys = Array.from({ length: 40 }, (_, i) => `k${10 + i}`);
@@ -168,7 +168,7 @@ Deno.test("a list of one moment goes on when other nodes lead", async () => {
   });
 });
 
-Deno.test("finished and released snapshot scans free their place on every leader", async () => {
+Deno.test("finished and released snapshot scans are unpinned on every leader", async () => {
   await withIdleCluster({ nodes: 3, partitions: 4 }, async (cluster) => {
     const operations = ["a", "b"].map((key) => ({ op: "put", key, value: "v" }));
     assertEquals((await cluster.post(cluster.nodes[0], "/batch", { operations })).status, 200);

@@ -47,7 +47,7 @@ function assertAgreement(cluster: IdleCluster): void {
     for (const node of cluster.nodes) {
       const entry = node.life!.running!.node.topology.map.partitions[partition];
       const named = entry.replicas.map(({ replicaId }) => replicaId).toSorted((a, b) => a - b);
-      assertEquals(voters, named, `partition ${partition} by ${node.name}'s map`);
+      assertEquals(voters, named, `partition ${partition} in the map of ${node.name}`);
     }
   }
 }
@@ -58,7 +58,7 @@ async function assertKept(cluster: IdleCluster, node: SimNode): Promise<void> {
   }
 }
 
-Deno.test("moves that are disturbed at any step end where they would have ended", async () => {
+Deno.test("replica moves complete despite faults at any step", async () => {
   for (const seed of SEEDS) {
     const random = new SeededRandom(seed).stream("moves");
     await withIdleCluster({ nodes: 4, partitions: 8, seed }, async (cluster) => {
@@ -78,7 +78,7 @@ Deno.test("moves that are disturbed at any step end where they would have ended"
       await cluster.run(600);
       const ready = () =>
         cluster.nodes.every(({ life }) => life?.running?.node.api.ready().ready ?? false);
-      await cluster.until(`seed ${seed}: all nodes are back`, 30_000, ready);
+      await cluster.until(`seed ${seed}: all nodes are ready`, 30_000, ready);
       await cluster.until(`seed ${seed}: balanced`, 60_000, () => {
         const { n1, ...others } = cluster.replicaCounts(first);
         return n1 === 0 && "n4" in others && Object.values(others).every((count) => count === 6);
@@ -86,13 +86,17 @@ Deno.test("moves that are disturbed at any step end where they would have ended"
       await cluster.atRest(30_000);
       assertAgreement(cluster);
       for (const node of cluster.nodes) await assertKept(cluster, node);
-      await cluster.until(`seed ${seed}: everything sleeps`, 30_000, () => cluster.isAsleep());
+      await cluster.until(
+        `seed ${seed}: all groups are quiesced`,
+        30_000,
+        () => cluster.isAsleep(),
+      );
       assert(cluster.view(drained).members.some(({ state }) => state === "drained"));
     });
   }
 });
 
-Deno.test("a replica of few but large entries is given a vote only when it holds them", async () => {
+Deno.test("a learner is promoted only after it has caught up on a short log of large entries", async () => {
   await withIdleCluster({ nodes: 4, partitions: 1 }, async (cluster) => {
     const value = "v".repeat(60_000);
     for (let i = 0; i < 60; i++) {
@@ -115,7 +119,7 @@ Deno.test("a replica of few but large entries is given a vote only when it holds
     });
     assertEquals(status, 200);
     let votes = false;
-    await cluster.until("the move has ended", 60_000, () => {
+    await cluster.until("the move has finished", 60_000, () => {
       for (const { partition, replica } of cluster.replicas()) {
         if (partition !== 1 || !replica.isLeader) continue;
         const { voters } = replica.configuration.confState;
@@ -123,7 +127,7 @@ Deno.test("a replica of few but large entries is given a vote only when it holds
         votes = true;
         const added = cluster.replicas([target]).find((one) => one.partition === 1);
         const held = added?.replica.core.lastIndex ?? 0;
-        assert(held >= 60, `the new replica has a vote and ${held} entries`);
+        assert(held >= 60, `the new replica became a voter with only ${held} entries`);
       }
       return votes && cluster.view(first).moves.length === 0;
     });

@@ -30,7 +30,7 @@ async function readExactly(connection: Connection, count: number): Promise<numbe
   return bytes;
 }
 
-Deno.test("SimNetwork delivers a stream whole and in order, in pieces of random size", async () => {
+Deno.test("SimNetwork delivers a fragmented stream intact and in order", async () => {
   for (let seed = 1; seed <= 20; seed++) {
     const { scheduler, near, far } = await setUp(seed);
     const sent = Array.from({ length: 100 }, (_, i) => i);
@@ -60,11 +60,11 @@ Deno.test("SimNetwork holds bytes in a blackhole and delivers them once it is he
   const dialling = network.forNode(a).dial("b:1", 500);
   await assertRejects(() => scheduler.settle(dialling), Error, "no answer");
   network.heal("a", "b");
-  await scheduler.runUntil("the bytes", 100, () => got !== null);
+  await scheduler.runUntil("the bytes are delivered", 100, () => got !== null);
   assertEquals(got, [1, 2]);
 });
 
-Deno.test("SimNetwork drops packets of one direction only", async () => {
+Deno.test("SimNetwork can drop packets in one direction only", async () => {
   const { scheduler, network, near, far } = await setUp();
   network.dropPackets("a", "b");
   let forward = false;
@@ -78,7 +78,7 @@ Deno.test("SimNetwork drops packets of one direction only", async () => {
   assertEquals(network.link("a", "b").backwardBytes, 1);
 });
 
-Deno.test("SimNetwork makes a writer wait for its reader", async () => {
+Deno.test("SimNetwork blocks a writer until the reader catches up", async () => {
   const { scheduler, near, far } = await setUp();
   let written = 0;
   (async () => {
@@ -96,7 +96,7 @@ Deno.test("SimNetwork makes a writer wait for its reader", async () => {
   await scheduler.runFor(100);
 });
 
-Deno.test("SimNetwork tells the peers of a killed process, but not those of a dead machine", async () => {
+Deno.test("SimNetwork notifies the peers of a killed process, but not those of a dead machine", async () => {
   for (const silently of [false, true]) {
     const { scheduler, network, a, b, near } = await setUp();
     let ended = false;
@@ -111,7 +111,7 @@ Deno.test("SimNetwork tells the peers of a killed process, but not those of a de
   }
 });
 
-Deno.test("SimNetwork breaks connections on reset and refuses while told to", async () => {
+Deno.test("SimNetwork.refuse() resets connections and refuses new ones until healed", async () => {
   const { scheduler, network, a, near, far } = await setUp();
   const reading = assertRejects(() => far.read(new Uint8Array(1)), Error, "reset");
   network.refuse("a", "b");
@@ -123,14 +123,14 @@ Deno.test("SimNetwork breaks connections on reset and refuses while told to", as
   (await scheduler.settle(network.forNode(a).dial("b:1", 500))).close();
 });
 
-Deno.test("SimNetwork fails reads and writes of a connection that its own side has closed", async () => {
+Deno.test("SimNetwork fails reads and writes on a locally closed connection", async () => {
   const { near } = await setUp();
   near.close();
   await assertRejects(() => near.read(new Uint8Array(1)), Error, "closed");
   await assertRejects(() => near.write(new Uint8Array(1)), Error, "closed");
 });
 
-Deno.test("SimNetwork repeats Raft frames when told to, on later connections too, and no others", async () => {
+Deno.test("SimNetwork redelivers only Raft frames, including on later connections", async () => {
   const scheduler = new Scheduler();
   const network = new SimNetwork(scheduler, new SeededRandom(1), {
     splitChance: 0,
@@ -163,7 +163,7 @@ Deno.test("SimNetwork repeats Raft frames when told to, on later connections too
   const second = await scheduler.settle(network.forNode(a).dial("b:1", 100));
   await scheduler.settle(second.write(frame(FrameType.Hello)));
   await scheduler.runFor(100);
-  assertEquals(types.slice(2), [FrameType.Hello], "nothing comes into a handshake");
+  assertEquals(types.slice(2), [FrameType.Hello], "no frame may be injected into a handshake");
   await scheduler.settle(second.write(frame(FrameType.Ping)));
   await scheduler.runFor(100);
   assertEquals(types[3], FrameType.Ping);

@@ -100,7 +100,7 @@ Deno.test("a cross-partition transaction may have as many keys as a single-parti
     const call = async (request) => {
       let answer;
       incarnation.run(() => void request().then((one) => answer = one));
-      await cluster.until("an answer", 5000, () => answer !== undefined);
+      await cluster.until("a response", 5000, () => answer !== undefined);
       return answer;
     };
     const keys = Array.from({ length: TXN_COMPARES_MAX }, (_, i) => `k${i}`);

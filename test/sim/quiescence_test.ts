@@ -25,11 +25,11 @@ function hasLeaders(cluster: IdleCluster, nodes: readonly SimNode[]): boolean {
   return cluster.replicas(nodes).every(({ partition }) => leaders.has(partition));
 }
 
-Deno.test("a sleeping cluster keeps its leaders, its terms and its peace", async () => {
+Deno.test("a quiesced cluster keeps its leaders and sends only keepalives and gossip", async () => {
   await withIdleCluster(OPTIONS, async (cluster) => {
     // Wait for leader balancing, which starts once the map is stable and briefly wakes groups.
     await cluster.run(15_000);
-    await cluster.until("everything sleeps again", 10_000, () => cluster.isAsleep());
+    await cluster.until("all groups are quiesced again", 10_000, () => cluster.isAsleep());
     const leaders = cluster.leaders();
     const bytes = () =>
       cluster.nodes.flatMap(({ life }) => life!.running!.node.transport.status())
@@ -49,19 +49,19 @@ Deno.test("a sleeping cluster keeps its leaders, its terms and its peace", async
   });
 });
 
-Deno.test("a node that loses power while all its groups sleep is noticed within two seconds", async () => {
+Deno.test("quiesced groups elect new leaders within two seconds of a power cut", async () => {
   await withIdleCluster(OPTIONS, async (cluster) => {
     const lost = busiest(cluster);
     const others = cluster.nodes.filter((node) => node !== lost);
     lost.powerCut(true);
     await cluster.until("new leaders", 2000, () => hasLeaders(cluster, others));
     lost.start();
-    await cluster.until("everything sleeps", 20_000, () => cluster.isAsleep());
+    await cluster.until("all groups are quiesced", 20_000, () => cluster.isAsleep());
     cluster.leaders();
   });
 });
 
-Deno.test("a node that hangs while all its groups sleep is replaced as leader, and comes back as follower", async () => {
+Deno.test("a paused leader of quiesced groups is replaced and rejoins as a follower", async () => {
   await withIdleCluster(OPTIONS, async (cluster) => {
     const hung = busiest(cluster);
     const others = cluster.nodes.filter((node) => node !== hung);
@@ -69,12 +69,12 @@ Deno.test("a node that hangs while all its groups sleep is replaced as leader, a
     incarnation.pause();
     await cluster.until("new leaders", 2500, () => hasLeaders(cluster, others));
     incarnation.resume();
-    await cluster.until("everything sleeps", 20_000, () => cluster.isAsleep());
+    await cluster.until("all groups are quiesced", 20_000, () => cluster.isAsleep());
     cluster.leaders();
   });
 });
 
-Deno.test("a leader that can be heard but not hear, or hear but not be heard, does not sleep on", async () => {
+Deno.test("quiesced groups replace a leader whose inbound or outbound links fail", async () => {
   for (const direction of ["out", "in"] as const) {
     await withIdleCluster(OPTIONS, async (cluster) => {
       const cut = busiest(cluster);
@@ -85,29 +85,29 @@ Deno.test("a leader that can be heard but not hear, or hear but not be heard, do
       }
       await cluster.until("new leaders", 4000, () => hasLeaders(cluster, others));
       cluster.network.healAll();
-      await cluster.until("everything sleeps", 20_000, () => cluster.isAsleep());
+      await cluster.until("all groups are quiesced", 20_000, () => cluster.isAsleep());
       cluster.leaders();
     });
   }
 });
 
-Deno.test("a reset link wakes its groups and costs no leader its place", async () => {
+Deno.test("a link reset wakes groups without changing their leaders", async () => {
   await withIdleCluster(OPTIONS, async (cluster) => {
     await cluster.run(15_000);
-    await cluster.until("everything sleeps", 10_000, () => cluster.isAsleep());
+    await cluster.until("all groups are quiesced", 10_000, () => cluster.isAsleep());
     const leaders = cluster.leaders();
     const [a, b] = cluster.nodes;
     cluster.network.reset(a.name, b.name);
-    await cluster.until("somebody wakes", 1000, () => !cluster.isAsleep());
-    await cluster.until("everything sleeps again", 10_000, () => cluster.isAsleep());
+    await cluster.until("a group wakes up", 1000, () => !cluster.isAsleep());
+    await cluster.until("all groups are quiesced again", 10_000, () => cluster.isAsleep());
     assertEquals(cluster.leaders(), leaders);
   });
 });
 
-Deno.test("a write to a sleeping group is answered at once, and the others sleep on", async () => {
+Deno.test("a write to a quiesced group completes promptly and wakes no other group", async () => {
   await withIdleCluster(OPTIONS, async (cluster) => {
     await cluster.run(15_000);
-    await cluster.until("everything sleeps", 10_000, () => cluster.isAsleep());
+    await cluster.until("all groups are quiesced", 10_000, () => cluster.isAsleep());
     const startedMs = cluster.scheduler.nowMs;
     const answer = await cluster.fetch(cluster.nodes[0], "/key/a", { method: "PUT", body: "1" });
     assertEquals(answer.status, 201);
@@ -119,23 +119,23 @@ Deno.test("a write to a sleeping group is answered at once, and the others sleep
   });
 });
 
-Deno.test("a key expires in a sleeping group within 200 ms of its time", async () => {
+Deno.test("a key in a quiesced group expires within 200 ms of its deadline", async () => {
   await withIdleCluster(OPTIONS, async (cluster) => {
     const [node] = cluster.nodes;
     await cluster.fetch(node, "/key/a?ttl=10", { method: "PUT", body: "1" });
     await cluster.run(6000);
-    await cluster.until("everything sleeps", 3000, () => cluster.isAsleep());
+    await cluster.until("all groups are quiesced", 3000, () => cluster.isAsleep());
     const counted = () =>
       cluster.replicas().reduce(
         (sum, hosted) => sum + (hosted.kind === "data" && hosted.machine.store.get("a") ? 1 : 0),
         0,
       );
     assertEquals(counted(), 3);
-    await cluster.until("the key is gone everywhere", 4200, () => counted() === 0);
+    await cluster.until("the key has expired on every replica", 4200, () => counted() === 0);
   });
 });
 
-Deno.test("a word of sleep that comes late, from a leader that is gone, puts nobody to sleep", async () => {
+Deno.test("followers ignore a delayed Quiesce message from a crashed leader", async () => {
   await withIdleCluster(OPTIONS, async (cluster) => {
     const lost = busiest(cluster);
     const led = cluster.replicas([lost]).filter(({ replica }) => replica.isLeader);
@@ -152,7 +152,7 @@ Deno.test("a word of sleep that comes late, from a leader that is gone, puts nob
           return word !== undefined && replica.leader === 0 ? [{ node, replica, word }] : [];
         })
       );
-    await cluster.until("its followers wait for a leader", 1000, () => waiting().length > 0);
+    await cluster.until("a follower has no leader", 1000, () => waiting().length > 0);
     for (const { node, replica, word } of waiting()) {
       const { from, term, index } = word;
       const message = Object.assign(newMessage(MessageType.Quiesce, replica.id, from), {
@@ -168,10 +168,10 @@ Deno.test("a word of sleep that comes late, from a leader that is gone, puts nob
   });
 });
 
-Deno.test("a leader that is suspected though it lives is forgotten, and found again within 200 ms", async () => {
+Deno.test("followers forget a wrongly suspected leader and rediscover it within 200 ms", async () => {
   await withIdleCluster(OPTIONS, async (cluster) => {
     await cluster.run(15_000);
-    await cluster.until("everything sleeps", 10_000, () => cluster.isAsleep());
+    await cluster.until("all groups are quiesced", 10_000, () => cluster.isAsleep());
     const leaders = cluster.leaders();
     const suspected = busiest(cluster);
     const led = cluster.replicas([suspected]).filter(({ replica }) => replica.isLeader);

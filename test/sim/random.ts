@@ -67,7 +67,7 @@ export class SeededRandom implements Random {
 
   /** Returns a random element of `items`, which must not be empty. */
   pick<T>(items: readonly T[]): T {
-    assert(items.length > 0, "pick from nothing");
+    assert(items.length > 0, "Cannot pick from an empty array");
     return items[this.int(items.length)];
   }
 }

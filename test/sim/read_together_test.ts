@@ -21,7 +21,7 @@ async function read(
     const options = { forward: "forward", timeoutMs: 5000 } as const;
     answer = await node.life!.running!.node.api.readMany(1, query, options);
   });
-  await cluster.until(`${node.name} has answered`, 6000, () => answer !== undefined);
+  await cluster.until(`${node.name} has responded`, 6000, () => answer !== undefined);
   return answer!;
 }
 
@@ -58,7 +58,7 @@ Deno.test("several keys and ranges are read at one index through any node", asyn
   });
 });
 
-Deno.test("below its level keys are read together through any node, and ranges are refused for good", async () => {
+Deno.test("below the feature level, multi-get forwards key reads but rejects range reads", async () => {
   await withCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const older = { oldest: 1, newest: Level.Levels };
     for (const node of cluster.nodes) Object.assign(node.config, { protocol: older });
@@ -79,6 +79,6 @@ Deno.test("below its level keys are read together through any node, and ranges a
       assertEquals(answer.code, "feature-level");
       refusals++;
     }
-    assertEquals(refusals, 2, "all but the leader");
+    assertEquals(refusals, 2, "both followers must reject the range read");
   });
 });

@@ -146,7 +146,7 @@ export class Readers {
     };
   }
 
-  /** Fetches one page and returns true if the scan is over. A failed page keeps its cursor. */
+  /** Fetches one page and returns true if the scan is done. A failed page keeps its cursor. */
   async #page(progress: Progress): Promise<boolean> {
     const { reverse, limit, behind, cursor } = progress;
     const query = new URLSearchParams({ prefix: PLAIN_PREFIX, limit: String(limit) });
@@ -156,7 +156,7 @@ export class Readers {
     const answer = await this.#ask(`/keys?${query}`);
     if (answer === undefined) return false;
     if (answer.status !== 200) {
-      this.#host.onViolation(`a page was answered ${answer.status}: ${answer.body}`);
+      this.#host.onViolation(`a scan page returned ${answer.status}: ${answer.body}`);
       return true;
     }
     const { keys, cursor: next, applied } = JSON.parse(answer.body);
@@ -192,7 +192,7 @@ export class Readers {
       const partition = Number(headers.get("pontoon-partition"));
       if ((status !== 200 && status !== 404) || !(index > 0) || !(partition > 0)) {
         const told = JSON.stringify([...headers]);
-        return this.#host.onViolation(`a stale read was answered ${status}, ${told}: ${body}`);
+        return this.#host.onViolation(`a stale read returned ${status}, ${told}: ${body}`);
       }
       this.#partitions.set(key, partition);
       const age = headers.get("pontoon-staleness-ms");

@@ -108,7 +108,7 @@ function describeFrames(bytes: Uint8Array): { kind: MessageKind; label: string }
     } else if (type === FrameType.Datagram) {
       if (view.getUint8(at + FRAME_HEADER_BYTES) === GOSSIP_DATAGRAM) labels.push("gossip");
       else {
-        labels.push("snapshot piece");
+        labels.push("snapshot chunk");
         raise("snapshot");
       }
     }
@@ -152,6 +152,6 @@ function labelOf(message: Message): string {
   if (index > 0) parts.push(`i${index}`);
   if (entries.length > 0) parts.push(`+${entries.length}`);
   if (type === MessageType.Append) parts.push(`c${commit}`);
-  if (reject) parts.push("refused");
+  if (reject) parts.push("rejected");
   return parts.join(" ");
 }

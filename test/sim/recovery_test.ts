@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { withIdleCluster } from "./idle_cluster.ts";
 
-Deno.test("a survivor gives what its log holds, also what it does not know to be committed", async () => {
+Deno.test("salvage returns a survivor's full log, including entries not known to be committed", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     for (const key of ["a", "b"]) {
       const put = { method: "PUT", body: key };
@@ -15,8 +15,11 @@ Deno.test("a survivor gives what its log holds, also what it does not know to be
     const [survivor, other] = cluster.nodes.filter((node) => node !== leader);
     const { api, hosting } = survivor.life!.running!.node;
     const refused = api.salvagePartition(1);
-    assert(!refused.ok && refused.code === "conflict", "there is a leader");
-    await cluster.until("all know of it", 1000, () => {
+    assert(
+      !refused.ok && refused.code === "conflict",
+      "salvage must be rejected while there is a leader",
+    );
+    await cluster.until("all replicas have applied their logs", 1000, () => {
       return cluster.replicas().every(({ replica }) =>
         replica.appliedIndex === replica.core.lastIndex
       );
@@ -33,13 +36,13 @@ Deno.test("a survivor gives what its log holds, also what it does not know to be
       return replica.core.stableIndex > replica.appliedIndex;
     });
     for (const node of [leader, other]) node.crash();
-    await cluster.until("it has no leader any more", 5000, () => replica.leader === 0);
+    await cluster.until("the survivor has no leader", 5000, () => replica.leader === 0);
     assertEquals((await cluster.fetch(survivor, "/key/late?consistency=stale")).status, 404);
     const left = api.salvagePartition(1);
     assert(left.ok);
     const keys = [...left.state.records.range("", undefined)].map(({ key }) => key);
     assertEquals(keys, ["a", "b", "late"]);
     assertEquals(left.appliedIndex, replica.core.lastIndex);
-    assertEquals(hosting.data(1)!.machine.store.size, 2, "nothing in the survivor has changed");
+    assertEquals(hosting.data(1)!.machine.store.size, 2, "salvage must not modify the survivor");
   });
 });

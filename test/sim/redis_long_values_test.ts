@@ -19,7 +19,7 @@ function members(count: number, from = 0): string[] {
   return Array.from({ length: count }, (_, i) => String(from + i).padStart(100, "0"));
 }
 
-Deno.test("every node moves, combines and renames collections that no node has both of", async () => {
+Deno.test("every node can move, combine and rename collections whose partitions share no node", async () => {
   await preloadInterpreter();
   await withIdleCluster({ nodes: 7, partitions: 7, redis: true, seed: 1 }, async (cluster) => {
     const homes = keysByPartition(cluster);
@@ -55,7 +55,7 @@ Deno.test("every node moves, combines and renames collections that no node has b
   });
 });
 
-Deno.test("LMOVE across partitions succeeds or asks for a retry while the list is pushed to", () =>
+Deno.test("LMOVE across partitions succeeds or returns TRYAGAIN under concurrent pushes", () =>
   withIdleCluster({ nodes: 3, partitions: 2, redis: true, seed: 1 }, async (cluster) => {
     const [{ key: from }, { key: to }] = keysByPartition(cluster);
     const producer = await RedisUser.connect(cluster, cluster.nodes[0]);
@@ -70,10 +70,10 @@ Deno.test("LMOVE across partitions succeeds or asks for a retry while the list i
       }
     }
     stop();
-    assert(jobs.length < 12_000 - 30, "most moves succeed");
+    assert(jobs.length < 12_000 - 30, "most moves must succeed");
   }));
 
-Deno.test("LMOVE across partitions appends to a long value that has become short", () =>
+Deno.test("LMOVE across partitions appends to a large collection that has shrunk", () =>
   withIdleCluster({ nodes: 3, partitions: 2, redis: true, seed: 1 }, async (cluster) => {
     const [{ key: from }, { key: to }] = keysByPartition(cluster);
     const user = await RedisUser.connect(cluster, cluster.nodes[0]);

@@ -112,7 +112,7 @@ interface Sizes {
 
 const SIZES: Record<string, Sizes> = {
   "documents": { documentBytes: 16_384, shownBytes: 1_048_576 },
-  "long values": { documentBytes: 16, shownBytes: 32 },
+  "large collections": { documentBytes: 16, shownBytes: 32 },
 };
 
 async function run(

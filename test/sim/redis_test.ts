@@ -33,7 +33,7 @@ function assertHolds(text: string, words: readonly Word[], what: string): void {
   assertEquals(rest, "", what);
 }
 
-Deno.test("pipelines stay in order and whole while their leader ends and comes back", async () => {
+Deno.test("pipelined writes stay ordered and are not lost when the leader crashes and restarts", async () => {
   // Otherwise the interpreter would compile in real time while simulated time advances.
   await preloadInterpreter();
   const first = testSeed();
@@ -61,11 +61,14 @@ Deno.test("pipelines stay in order and whole while their leader ends and comes b
             words.map((word, i) => [...WAYS[i % WAYS.length], word]),
           ).then((all) => replies = all)
         );
-        await cluster.until("all answers", 20_000, () => replies !== undefined);
+        await cluster.until("all replies", 20_000, () => replies !== undefined);
         let isRefused = false;
         replies!.forEach((reply, i) => {
           const code = reply instanceof ServerError ? reply.message.split(" ")[0] : "";
-          assert(!isRefused || code !== "", `seed ${seed}: done behind what was refused`);
+          assert(
+            !isRefused || code !== "",
+            `seed ${seed}: a command succeeded after an earlier one failed`,
+          );
           isRefused ||= code !== "";
           if (code === "" || code === "UNKNOWN") {
             sent[i % WAYS.length].push({ word: words[i], isCertain: code === "" });
@@ -77,7 +80,7 @@ Deno.test("pipelines stay in order and whole while their leader ends and comes b
         void client!.pipeline([["GET", "log"], ["LRANGE", "list", "0", "-1"], ["GET", "by script"]])
           .then((all) => found = all)
       );
-      await cluster.until("what was written", 20_000, () => found !== undefined);
+      await cluster.until("the final reads", 20_000, () => found !== undefined);
       found!.forEach((value, i) => {
         const text = Array.isArray(value) ? value.map(String).join("") : String(value);
         assertHolds(text, sent[i], `${WAYS[i][0]}, seed ${seed}`);

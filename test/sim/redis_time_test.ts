@@ -29,13 +29,13 @@ async function atRestartedFollower(
   });
 }
 
-Deno.test("a time to live set at a restarted follower counts from the commit", () =>
+Deno.test("a TTL set at a restarted follower counts from the commit", () =>
   atRestartedFollower(async (follower, leader) => {
     assertEquals(await follower.transaction([["HSET", "k", "f", 1], ["EXPIRE", "k", 5]]), [1, 1]);
     assertAlmostEquals(await leader.call("PTTL", "k") as number, 5000, 200);
   }));
 
-Deno.test("a restarted follower tells and compares the time that a key has left", () =>
+Deno.test("a restarted follower reports and compares a key's remaining TTL correctly", () =>
   atRestartedFollower(async (follower) => {
     const [, leftMs, isLater] = await follower.transaction([
       ["HLEN", "old"],
@@ -46,7 +46,7 @@ Deno.test("a restarted follower tells and compares the time that a key has left"
     assertEquals(isLater, 1);
   }));
 
-Deno.test("stream IDs made at a restarted follower have the leader's time", () =>
+Deno.test("stream IDs generated at a restarted follower use the leader's time", () =>
   atRestartedFollower(async (follower, leader) => {
     const first = parseInt(await follower.call("XADD", "a", "*", "f", 1) as string);
     assertAlmostEquals(first, parseInt(await leader.call("XADD", "b", "*", "f", 1) as string), 200);

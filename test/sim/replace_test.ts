@@ -17,7 +17,7 @@ async function stoppable(cluster: IdleCluster, node: SimNode) {
   const response = await cluster.fetch(node, "/health/stoppable");
   let answer: { stoppable: boolean; reason: string } | undefined;
   response.json().then((json) => answer = json);
-  await cluster.until("the answer's body", 1000, () => answer !== undefined);
+  await cluster.until("the response body", 1000, () => answer !== undefined);
   assertEquals(response.status, answer!.stoppable ? 200 : 503);
   return answer!;
 }
@@ -36,15 +36,15 @@ async function assertFull(cluster: IdleCluster, node: SimNode): Promise<void> {
 }
 
 for (const atNewAddress of [false, true]) {
-  const where = atNewAddress ? "at new addresses" : "at their addresses";
-  Deno.test(`every disk is replaced in turn as fast as the nodes are ready, ${where}`, async () => {
+  const where = atNewAddress ? "at new addresses" : "at the same addresses";
+  Deno.test(`every disk can be replaced in turn as soon as the nodes are ready, ${where}`, async () => {
     const options = { nodes: 3, partitions: PARTITIONS, deadAfterMs: 3000 };
     await withIdleCluster(options, async (cluster) => {
       await fill(cluster);
       // Replace n0, the lowest name, last. By then no node remains that saw the cluster's
       // bootstrap.
       for (const node of cluster.nodes.toReversed()) {
-        await cluster.until("the next one may go", LIMIT_MS, () => cluster.nodes.every(isReady));
+        await cluster.until("all nodes are ready", LIMIT_MS, () => cluster.nodes.every(isReady));
         const other = cluster.nodes.find((one) => one !== node)!;
         assertEquals(await stoppable(cluster, node), { stoppable: true, reason: "ok" });
         node.wipe();
@@ -67,7 +67,7 @@ for (const atNewAddress of [false, true]) {
   });
 }
 
-Deno.test("a node that is ready stays so while replicas move to it and away", async () => {
+Deno.test("a node stays ready while replicas move to and from it", async () => {
   await withIdleCluster({ nodes: 4, partitions: PARTITIONS }, async (cluster) => {
     const [asked, ...others] = cluster.nodes;
     const drained = others[0];
@@ -86,19 +86,19 @@ Deno.test("a node that is ready stays so while replicas move to it and away", as
   });
 });
 
-Deno.test("a cluster that starts as a whole does not wait for itself", async () => {
+Deno.test("all nodes become ready promptly after a full cluster restart", async () => {
   await withCluster({ nodes: 3, partitions: PARTITIONS }, async (cluster) => {
     cluster.start();
     await cluster.settle();
     await fill(cluster);
     for (const node of cluster.nodes) node.powerCut(false);
     cluster.start();
-    await cluster.until("all are ready", 5000, () => cluster.nodes.every(isReady));
+    await cluster.until("all nodes are ready", 5000, () => cluster.nodes.every(isReady));
     await assertFull(cluster, cluster.nodes[2]);
   });
 });
 
-Deno.test("a node whose replicas are the last ones may not be stopped, and says so", async () => {
+Deno.test("a node reports that it is not stoppable if a majority depends on it", async () => {
   await withIdleCluster({ nodes: 3, partitions: 2 }, async (cluster) => {
     const [asked, down, other] = cluster.nodes;
     down.crash();

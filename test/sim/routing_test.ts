@@ -30,7 +30,7 @@ async function json(cluster: IdleCluster, response: Response): Promise<any> {
   return value;
 }
 
-Deno.test("any node takes any request, with a replica of the partition or without", async () => {
+Deno.test("any node serves any request, whether or not it has a replica of the partition", async () => {
   await withIdleCluster({ nodes: 5, partitions: 10 }, async (cluster) => {
     for (let i = 0; i < KEYS; i++) {
       assertEquals((await put(cluster, cluster.nodes[i % 5], `k${i}`)).status, 201);
@@ -41,7 +41,7 @@ Deno.test("any node takes any request, with a replica of the partition or withou
   });
 });
 
-Deno.test("a client that asks not to be forwarded gets the leader and the epoch, and no write happens", async () => {
+Deno.test("with forwarding disabled, a non-leader returns the leader's address and writes nothing", async () => {
   await withIdleCluster({ nodes: 5, partitions: 10 }, async (cluster) => {
     await cluster.run(25_000);
     for (let i = 0; i < KEYS; i++) {
@@ -67,7 +67,7 @@ Deno.test("a client that asks not to be forwarded gets the leader and the epoch,
   });
 });
 
-Deno.test("a node that has learned of no new leader yet is corrected by the old one", async () => {
+Deno.test("a write forwarded to the previous leader reaches the new leader", async () => {
   await withIdleCluster({ nodes: 5, partitions: 10 }, async (cluster) => {
     await cluster.run(5000);
     for (const { partition, replicas } of cluster.view(cluster.nodes[0]).routing) {
@@ -80,13 +80,17 @@ Deno.test("a node that has learned of no new leader yet is corrected by the old 
       )!;
       const path = `/cluster/partitions/${partition}/transfer`;
       await cluster.post(before, path, { to: heir.name });
-      await cluster.until("the heir leads", 2000, () => leaderOf(cluster, partition) === heir);
+      await cluster.until(
+        "the new leader is elected",
+        2000,
+        () => leaderOf(cluster, partition) === heir,
+      );
       assertEquals((await put(cluster, stranger, key)).status, 201, `partition ${partition}`);
     }
   });
 });
 
-Deno.test("writes sent all the time while replicas move are each applied once, and none is refused", async () => {
+Deno.test("every write succeeds and is applied once while replicas move", async () => {
   await withIdleCluster({ nodes: 4, partitions: 4 }, async (cluster) => {
     const [asked] = cluster.nodes;
     const names = new Map(cluster.view(asked).members.map(({ nodeId, name }) => [nodeId, name]));

@@ -12,7 +12,7 @@ const SCRIPT = fileURLToPath(new URL("run_process_main.ts", import.meta.url));
 /** Real-time limit of a run, far above the longest run on a busy machine. */
 const RUN_MS_MAX = 5 * 60_000;
 /** Invariant name reported for a run that hangs or crashes before reaching a verdict. */
-export const ENDS = "a run comes to its end";
+export const ENDS = "the run terminates";
 
 interface Child {
   readonly process: Deno.ChildProcess;
@@ -54,8 +54,8 @@ export class RunProcess {
     await this.end();
     const { code, signal } = await process.status;
     const reason = isLate
-      ? `it was ended after ${this.#runMsMax / 1000} s`
-      : `its process ended by itself: ${signal ?? `exit code ${code}`}`;
+      ? `the worker process was killed after ${this.#runMsMax / 1000} s`
+      : `the worker process exited unexpectedly: ${signal ?? `exit code ${code}`}`;
     return {
       seed: schedule.seed,
       traceHash: "",

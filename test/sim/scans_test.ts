@@ -36,7 +36,7 @@ async function asked(node: SimNode, body: () => Promise<void>): Promise<number[]
   return kinds.filter((kind) => kind === RequestKind.Page || kind === RequestKind.JointPage);
 }
 
-Deno.test("a scan asks each node once, an older one for each partition, and finds the same", async () => {
+Deno.test("a scan sends one request per node, or one per partition to an older node", async () => {
   await withCluster({ nodes: 3, partitions: 12 }, async (cluster) => {
     const [first, second, older] = cluster.nodes;
     Object.assign(older.config, { protocol: { oldest: 1, newest: Level.JointPages - 1 } });
@@ -64,7 +64,7 @@ Deno.test("a scan asks each node once, an older one for each partition, and find
   });
 });
 
-Deno.test("lists with a bound on their age ask each node once for the places of all leaders", async () => {
+Deno.test("bounded-staleness scans query each node once for the indexes of all its leaders", async () => {
   await withIdleCluster({ nodes: 3, partitions: 12 }, async (cluster) => {
     const [first] = cluster.nodes;
     const bounded = "consistency=stale&maxStaleness=500";
@@ -78,7 +78,7 @@ Deno.test("lists with a bound on their age ask each node once for the places of 
   });
 });
 
-Deno.test("polls go on without partitions that have lost their majority, and take little longer", async () => {
+Deno.test("a poll skips partitions that have lost their majority, with little extra delay", async () => {
   await withIdleCluster({ nodes: 5, partitions: 8 }, async (cluster) => {
     const [asked, ...others] = cluster.nodes;
     const { watchCursor } = await list(cluster, asked, "");
@@ -96,7 +96,10 @@ Deno.test("polls go on without partitions that have lost their majority, and tak
     const response = await cluster.fetch(asked, path, {
       headers: { "pontoon-timeout-ms": "10000" },
     });
-    assert(cluster.scheduler.nowMs - startedMs < 2500, "it waited for those that are lost");
+    assert(
+      cluster.scheduler.nowMs - startedMs < 2500,
+      "the poll waited for the unavailable partitions",
+    );
     const end = new EventParser().push(await response.text()).at(-1)!;
     assertEquals([end.event, Object.keys(JSON.parse(end.data).applied)], ["end", living]);
   });

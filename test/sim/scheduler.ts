@@ -90,7 +90,7 @@ export class Scheduler {
 
   /** Runs `callback` after `delayMs`. With 0, it runs after the events that are already due. */
   schedule(delayMs: number, callback: () => void, owner: EventOwner | null = null): SimEvent {
-    assert(delayMs >= 0, "a delay is not negative");
+    assert(delayMs >= 0, "the delay must not be negative");
     return this.at(this.#nowMs + delayMs, callback, owner);
   }
 
@@ -159,7 +159,9 @@ export class Scheduler {
       this.#nowMs = event.atMs;
       this.#standingCount = 0;
     } else if (++this.#standingCount > STANDING_EVENTS_MAX) {
-      throw new Error(`time stands still at ${this.#nowMs} ms: something tries again and again`);
+      throw new Error(
+        `simulated time is stuck at ${this.#nowMs} ms: events are looping with no delay`,
+      );
     }
     this.#eventCount += 1;
     if (event.owner !== null) return event.owner.enter(event);
@@ -204,7 +206,7 @@ export class Scheduler {
   #pop(): void {
     const heap = this.#heap;
     const last = heap.pop();
-    assert(last !== undefined, "pop of an empty heap");
+    assert(last !== undefined, "Cannot pop from an empty heap");
     if (heap.length === 0) return;
     let at = 0;
     for (;;) {

@@ -16,5 +16,5 @@ function testAll(folder: string, title: string): void {
   }
 }
 
-testAll("seeds", "stays mended");
-testAll("false_alarms", "is no failure");
+testAll("seeds", "regression schedule passes");
+testAll("false_alarms", "former false positive passes");

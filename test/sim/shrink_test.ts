@@ -15,7 +15,7 @@ function breaks({ faults, options }: SimSchedule): Promise<string | undefined> {
   return Promise.resolve(failing ? "it" : undefined);
 }
 
-Deno.test("shrink() keeps what a failure needs and drops the rest", async () => {
+Deno.test("shrink() keeps only the faults and options that the failure needs", async () => {
   const drawn = drawSchedule(5, { nodes: 5, spares: 0, partitions: 3, lostNode: 2 });
   const schedule: SimSchedule = {
     ...drawn,
@@ -45,14 +45,17 @@ Deno.test("shrink() keeps what a failure needs and drops the rest", async () => 
     keys: 1,
   });
   assert(operationsMax !== undefined && operationsMax >= 7 && operationsMax < 14);
-  assert(safetyMs < 200, `still ${safetyMs} ms`);
+  assert(safetyMs < 200, `the safety phase is still ${safetyMs} ms`);
   assertEquals(Object.entries(mix).filter(([, weight]) => weight > 0).map(([kind]) => kind), [
     "put",
   ]);
-  assert(sizes.every((size, i) => i === 0 || size <= sizes[i - 1]), "it only gets smaller");
+  assert(
+    sizes.every((size, i) => i === 0 || size <= sizes[i - 1]),
+    "the number of faults must never grow",
+  );
 });
 
-Deno.test("shrink() stops when it is told to, and returns what it has", async () => {
+Deno.test("shrink() stops after runsMax runs and returns the best schedule so far", async () => {
   const schedule = drawSchedule(5);
   let runs = 0;
   const same = await shrink(schedule, "it", {

@@ -34,14 +34,14 @@ async function troubles(cluster: IdleCluster, index: number): Promise<string[]> 
   return troubles.map(({ code }: { code: string }) => code);
 }
 
-Deno.test("a node whose disk is slow leads nothing until it was quick for a minute, and says so", async () => {
+Deno.test("a node with a slow disk reports it and leads nothing until it has been fast for a minute", async () => {
   await withIdleCluster({ nodes: 3, partitions: 6 }, async (cluster) => {
     await leads(cluster, { n0: 2, n1: 2, n2: 2 });
     cluster.nodes[1].slowSyncs(1000, SLOW_MS);
     await writeFor(cluster, SLOW_MS / 2);
     await leads(cluster, { n0: 3, n1: 0, n2: 3 });
     assertEquals([await troubles(cluster, 0), await troubles(cluster, 1)], [[], ["disk-slow"]]);
-    assertEquals(await writeFor(cluster, SLOW_MS), 0, "no write waits for the slow disk");
+    assertEquals(await writeFor(cluster, SLOW_MS), 0, "no write may wait for the slow disk");
     // The disk is fast again, but has not been for long enough.
     await writeFor(cluster, 30_000);
     assertEquals(cluster.leaderCounts(), { n0: 3, n1: 0, n2: 3 });
@@ -52,7 +52,7 @@ Deno.test("a node whose disk is slow leads nothing until it was quick for a minu
   });
 });
 
-Deno.test("a write is answered once most disks have it, though the leader's own is late", async () => {
+Deno.test("a write is acknowledged once a majority has synced it, even if the leader's sync is late", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const leader = cluster.nodes.findIndex(({ name }) => cluster.leaderCounts()[name] === 1);
     cluster.nodes[leader].slowSyncs(3000, 3000);
@@ -66,7 +66,7 @@ Deno.test("a write is answered once most disks have it, though the leader's own 
   });
 });
 
-Deno.test("where all disks are slow, leadership stays where it is", async () => {
+Deno.test("leadership does not move when all disks are slow", async () => {
   await withIdleCluster({ nodes: 3, partitions: 6 }, async (cluster) => {
     await leads(cluster, { n0: 2, n1: 2, n2: 2 });
     for (const node of cluster.nodes) node.slowSyncs(700, 40_000);

@@ -44,7 +44,7 @@ async function put(cluster: IdleCluster, node: SimNode): Promise<void> {
   assert(status === 200 || status === 201, `${status}`);
 }
 
-Deno.test("a quick request is not told of", async () => {
+Deno.test("a fast request is not logged", async () => {
   await withLines(async (cluster, lines) => {
     const [leader] = rolesIn(cluster);
     await put(cluster, leader);
@@ -53,7 +53,7 @@ Deno.test("a quick request is not told of", async () => {
   });
 });
 
-Deno.test("a slow disk under the leader: its sync took the time", async () => {
+Deno.test("latency from the leader's slow disk is attributed to fsync", async () => {
   await withLines(async (cluster, lines) => {
     const [leader, one] = rolesIn(cluster);
     leader.slowSyncs(DELAY_MS, 5000);
@@ -66,11 +66,11 @@ Deno.test("a slow disk under the leader: its sync took the time", async () => {
     assert(term > 0 && spent.ledHere);
     assert(spent.fsyncMs >= DELAY_MS, JSON.stringify(spent));
     assert(spent.queueMs + spent.applyMs + spent.answerMs < 50, JSON.stringify(spent));
-    assert(!JSON.stringify(fields).includes('"v"'), "no value is ever logged");
+    assert(!JSON.stringify(fields).includes('"v"'), "values must never be logged");
   });
 });
 
-Deno.test("slow links to both followers: replication took the time, and ReadIndex of a read", async () => {
+Deno.test("latency from slow links is attributed to replication for writes and ReadIndex for reads", async () => {
   await withLines(async (cluster, lines) => {
     const [leader, ...followers] = rolesIn(cluster);
     for (const { name } of followers) cluster.network.slow(leader.name, name, DELAY_MS);
@@ -86,7 +86,7 @@ Deno.test("slow links to both followers: replication took the time, and ReadInde
   });
 });
 
-Deno.test("a request that was forwarded is told of by both nodes, and explained by the leader", async () => {
+Deno.test("a slow forwarded request is logged by both nodes, with the breakdown on the leader", async () => {
   await withLines(async (cluster, lines) => {
     const [leader, one, other] = rolesIn(cluster);
     for (const { name } of [one, other]) cluster.network.slow(leader.name, name, DELAY_MS);
@@ -99,7 +99,7 @@ Deno.test("a request that was forwarded is told of by both nodes, and explained 
   });
 });
 
-Deno.test("at most ten lines a second, and the next one says how many there would have been", async () => {
+Deno.test("the log is limited to ten lines per second and reports the number suppressed", async () => {
   await withLines(async (cluster, lines) => {
     const [leader, ...followers] = rolesIn(cluster);
     for (const { name } of followers) cluster.network.slow(leader.name, name, DELAY_MS);

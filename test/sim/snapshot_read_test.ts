@@ -16,7 +16,7 @@ function readMany(node: SimNode, keys: readonly string[]): Promise<Response> {
   return call(node, "/txn", { method: "POST", headers, body });
 }
 
-Deno.test("no read of two partitions shows the second write without the first", async () => {
+Deno.test("a read of two partitions never sees the second write without the first", async () => {
   await withIdleCluster({ nodes: 3, partitions: 4 }, async (cluster) => {
     const [writer, reader] = cluster.nodes;
     const { api } = writer.life!.running!.node;
@@ -52,15 +52,15 @@ Deno.test("no read of two partitions shows the second write without the first", 
       }
       isReading = false;
     });
-    await cluster.until("all is written and read", 20_000, () => !isReading);
+    await cluster.until("the writer and the reader have finished", 20_000, () => !isReading);
     for (const [earlier, later] of shown) {
       assert(earlier === later || earlier === later + 1, `${first}=${earlier} ${second}=${later}`);
     }
-    assert(new Set(shown.map(String)).size > 20, `${shown.length} reads, ${refusals} refused`);
+    assert(new Set(shown.map(String)).size > 20, `${shown.length} reads, ${refusals} rejected`);
   });
 });
 
-Deno.test("before all nodes know them, such reads are refused for good", async () => {
+Deno.test("multi-partition reads fail with feature-level until all nodes support them", async () => {
   await withCluster({ nodes: 3, partitions: 4 }, async (cluster) => {
     const older = { oldest: 1, newest: Level.Leases };
     for (const node of cluster.nodes) Object.assign(node.config, { protocol: older });

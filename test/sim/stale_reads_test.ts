@@ -133,7 +133,10 @@ Deno.test("stale reads under write load are never older than their reported stal
       assert(ageMs <= 60);
       // The read must include every write acknowledged at least `ageMs` before it started.
       const due = acknowledgedMs.findLastIndex((atMs) => atMs <= startMs - ageMs);
-      assert(Number(answer.value) >= due, `read ${answer.value}, but ${due} was acknowledged at least ${ageMs} ms earlier`);
+      assert(
+        Number(answer.value) >= due,
+        `read ${answer.value}, but ${due} was acknowledged at least ${ageMs} ms earlier`,
+      );
     }
   });
 });

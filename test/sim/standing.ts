@@ -55,7 +55,7 @@ export function disagreement(nodes: readonly SimNode[]): string | undefined {
       const named = entry.replicas.map(({ replicaId }) => replicaId);
       const same = voters.length === named.length && voters.every((id) => named.includes(id));
       if (same && votersOutgoing.length === 0) continue;
-      return `${name}, partition ${hosted.partition}: ${voters}, by the map ${named}`;
+      return `${name}, partition ${hosted.partition}: voters are ${voters}, but the map has ${named}`;
     }
   }
   return undefined;
@@ -89,7 +89,7 @@ export function lockedKeys(nodes: readonly SimNode[]): string | undefined {
 /** Formats the role, term, commit index and applied index of each replica on a node. */
 export function describeNode({ name, life }: SimNode): string {
   const running = life?.running;
-  if (running === undefined) return `${name} does not run`;
+  if (running === undefined) return `${name} is not running`;
   const replicas = [...running.node.hosting?.all() ?? []].map((hosted) => {
     const { partition, replicaId } = hosted;
     if (hosted.kind === "damaged") return `p${partition}/${replicaId} damaged`;

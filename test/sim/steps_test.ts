@@ -23,7 +23,7 @@ async function killLeader(cluster: IdleCluster): Promise<void> {
   await cluster.settle();
 }
 
-Deno.test("a clock that is put right doubles no write and gives no lock a second holder", async () => {
+Deno.test("a forward clock jump neither reapplies a retried write nor expires a lock", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const [node] = cluster.nodes;
     const post = async (path: string, document: unknown) => {

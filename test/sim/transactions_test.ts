@@ -49,7 +49,7 @@ const puts = (keys: string[], value: string) => ({
   then: keys.map((key) => ({ op: "put", key, value })),
 });
 
-Deno.test("a transaction changes keys of several partitions through any node, and leaves nothing", async () => {
+Deno.test("a cross-partition transaction commits through any node and leaves no state behind", async () => {
   await withIdleCluster({ nodes: 3, partitions: 6 }, async (cluster) => {
     const keys = spreadKeys(cluster, 4);
     for (const [i, node] of cluster.nodes.entries()) {
@@ -64,14 +64,14 @@ Deno.test("a transaction changes keys of several partitions through any node, an
     });
     assertEquals([failed.json.succeeded, failed.json.results[0].record.value], [false, "v2"]);
     await cluster.until(
-      "all is forgotten",
+      "all transaction state is released",
       5000,
       () => keptBy(cluster).every((one) => one.locks.size + one.committedCount === 0),
     );
   });
 });
 
-Deno.test("many that want the same keys are all done, one after the other", async () => {
+Deno.test("conflicting cross-partition transactions are serialized and most of them commit", async () => {
   await withIdleCluster({ nodes: 3, partitions: 4 }, async (cluster) => {
     const keys = spreadKeys(cluster, 3);
     const statuses: number[] = [];
@@ -90,14 +90,14 @@ Deno.test("many that want the same keys are all done, one after the other", asyn
         statuses.push(answer.status);
       });
     }
-    await cluster.until("all are answered", 5000, () => statuses.length === 30);
+    await cluster.until("all transactions have returned", 5000, () => statuses.length === 30);
     const done = statuses.filter((status) => status === 200).length;
     assertEquals(await valuesOf(cluster, cluster.nodes[0], keys), keys.map(() => String(done)));
     assert(done > 20, `${statuses}`);
   });
 });
 
-Deno.test("when the coordinator dies between any two steps, the others end it within two seconds", async () => {
+Deno.test("participants resolve a transaction within two seconds of a coordinator crash at any step", async () => {
   await withIdleCluster({ nodes: 4, partitions: 8 }, async (cluster) => {
     const [coordinator, other] = cluster.nodes;
     const candidates = spreadKeys(cluster, 8);

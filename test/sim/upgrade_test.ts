@@ -85,13 +85,13 @@ async function allAt(cluster: IdleCluster, level: number): Promise<void> {
 
 const OLD_CLUSTER = { nodes: 3, partitions: 4, protocol: OLD, raiseLevelAfterMs: HOUR_MS };
 
-Deno.test("nodes are replaced by the next program one by one, and one goes back", async () => {
+Deno.test("nodes can be upgraded one by one, and one can be rolled back", async () => {
   await withIdleCluster(OLD_CLUSTER, async (cluster) => {
     const [n0, n1, n2] = cluster.nodes;
     const all = () => cluster.nodes.map((node) => versionsOf(cluster, node));
     const linked = (expected: number[][]) =>
       cluster.until(
-        `links by versions ${JSON.stringify(expected)}`,
+        `link versions are ${JSON.stringify(expected)}`,
         20_000,
         () => JSON.stringify(all()) === JSON.stringify(expected),
       );
@@ -119,7 +119,7 @@ Deno.test("nodes are replaced by the next program one by one, and one goes back"
   });
 });
 
-Deno.test("the level rises at an operator's word, for sleeping groups too, and then no older program is let in", async () => {
+Deno.test("raising the feature level reaches quiesced groups and locks out older versions", async () => {
   await withIdleCluster(OLD_CLUSTER, async (cluster) => {
     const [n0, n1, n2] = cluster.nodes;
     const raise = () => cluster.post(n1, "/cluster/level", { action: "raise" });
@@ -131,7 +131,7 @@ Deno.test("the level rises at an operator's word, for sleeping groups too, and t
     await replace(cluster, n2, NEW);
     await stop(cluster, n0);
     await cluster.until(
-      "its links are gone",
+      "n0 is disconnected",
       5000,
       () =>
         levelOf(cluster, n1).heldBackBy.some(({ name, level }) =>
@@ -142,13 +142,13 @@ Deno.test("the level rises at an operator's word, for sleeping groups too, and t
     n0.start();
     await isReady(cluster, n0);
     await use(cluster, 1);
-    await cluster.until("everything sleeps", 20_000, () => cluster.isAsleep());
+    await cluster.until("all groups are quiesced", 20_000, () => cluster.isAsleep());
     await allAt(cluster, Level.First);
     assertEquals((await raise()).status, 200);
     await allAt(cluster, Level.Levels);
     await use(cluster, 2);
     assertEquals(levelOf(cluster, n2), { level: 2, newest: 2, heldBackBy: [] });
-    assertEquals((await raise()).status, 200, "once more changes nothing");
+    assertEquals((await raise()).status, 200, "raising the level must be idempotent");
 
     // A new node that runs the old version cannot establish a link, so it never joins.
     const stranger = cluster.join("n3");
@@ -158,7 +158,7 @@ Deno.test("the level rises at an operator's word, for sleeping groups too, and t
   });
 });
 
-Deno.test("the level rises by itself when the last upgrade is long enough ago", async () => {
+Deno.test("the feature level rises automatically some time after the last upgrade", async () => {
   const options = { ...OLD_CLUSTER, raiseLevelAfterMs: 20_000 };
   await withIdleCluster(options, async (cluster) => {
     const [n0, n1, n2] = cluster.nodes;
@@ -177,7 +177,7 @@ Deno.test("the level rises by itself when the last upgrade is long enough ago", 
   });
 });
 
-Deno.test("a new cluster begins at the level that all of its first nodes know", async () => {
+Deno.test("a new cluster starts at the highest level that all initial nodes support", async () => {
   await withCluster({ nodes: 3, partitions: 4, raiseLevelAfterMs: HOUR_MS }, async (cluster) => {
     cluster.start();
     for (const node of cluster.nodes) await isReady(cluster, node);
@@ -202,7 +202,7 @@ Deno.test("a new cluster begins at the level that all of its first nodes know", 
   });
 });
 
-Deno.test("a new cluster with one older node begins at what that one knows", async () => {
+Deno.test("a new cluster with one older node starts at that node's level", async () => {
   await withCluster({ nodes: 3, partitions: 2, raiseLevelAfterMs: HOUR_MS }, async (cluster) => {
     Object.assign(cluster.nodes[1].config, { protocol: OLD });
     cluster.start();

@@ -91,7 +91,9 @@ export class Watcher {
       stream.close();
       // No 4xx is expected: the history outlasts the run, and the cursor came from this cluster.
       if (stream.status < 500) {
-        this.#host.onViolation(`a watch behind ${resumed} was refused with ${stream.status}`);
+        this.#host.onViolation(
+          `a watch resumed after ${resumed} was rejected with ${stream.status}`,
+        );
       }
       return;
     }
@@ -118,7 +120,7 @@ export class Watcher {
     if (id !== undefined) this.#lastId = id;
     const fields = JSON.parse(data);
     if (event === "error" && fields.code === "history-gone") {
-      this.#host.onViolation("a watch was told that its history is gone");
+      this.#host.onViolation("a watch failed with history-gone");
     }
     if (event === "progress") {
       for (const [partition, index] of Object.entries<number>(fields.applied)) {

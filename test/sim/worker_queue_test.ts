@@ -52,7 +52,7 @@ class User {
       await this.pause();
       return "refused";
     }
-    const late = this.pause(PATIENCE_MS).then(() => Promise.reject(new Error("no answer")));
+    const late = this.pause(PATIENCE_MS).then(() => Promise.reject(new Error("no reply")));
     late.catch(() => {});
     try {
       return await Promise.race([this.#client.call(...words), late]);
@@ -108,7 +108,7 @@ const QUEUES: Readonly<Record<string, Queue>> = {
 };
 
 for (const [kind, queue] of Object.entries(QUEUES)) {
-  Deno.test(`each job of a queue in a ${kind} is given once while leaders die, and none is lost`, async () => {
+  Deno.test(`a ${kind} queue neither loses nor duplicates jobs while leaders crash`, async () => {
     const seed = testSeed();
     await withIdleCluster({ nodes: 3, partitions: 1, redis: true, seed }, async (cluster) => {
       const { nodes } = cluster;
@@ -166,15 +166,22 @@ for (const [kind, queue] of Object.entries(QUEUES)) {
       boss.run(async () => {
         while (!Array.isArray(taken)) taken = await queue.taken(boss);
       });
-      await cluster.until("what was taken is known", 20_000, () => Array.isArray(taken));
+      await cluster.until("the taken jobs are read", 20_000, () => Array.isArray(taken));
       const what = `seed ${seed}`;
-      assertEquals(new Set(given).size, given.length, `${what}: a job was given twice`);
+      assertEquals(new Set(given).size, given.length, `${what}: a job was delivered twice`);
       const known = new Set(taken as string[]);
       assertEquals(known.size, (taken as string[]).length, `${what}: a job was taken twice`);
       assertEquals([...pushed.surely].filter((job) => !known.has(job)), [], `${what}: lost`);
-      assertEquals(given.filter((job) => !known.has(job)), [], `${what}: given, and not taken`);
+      assertEquals(
+        given.filter((job) => !known.has(job)),
+        [],
+        `${what}: delivered but not recorded as taken`,
+      );
       const others = [...known].filter((job) => !given.includes(job));
-      assert(others.length <= unanswered, `${what}: ${others.length} given to nobody`);
+      assert(
+        others.length <= unanswered,
+        `${what}: ${others.length} jobs were taken but not delivered`,
+      );
       assert([...known].every((job) => pushed.surely.has(job) || pushed.perhaps.has(job)), what);
       assert(given.length > JOBS / 2, `${what}: ${given.length} given`);
     });

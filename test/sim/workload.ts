@@ -233,7 +233,7 @@ export function outputOf(call: PlannedCall, answer: Answer): KvOutput | TxnOutpu
   const { status, headers, body } = answer;
   if (call.input.f === "txn") return status === 200 ? txnOutput(body) : `txn: ${status}: ${body}`;
   const allowed = call.isRead ? [200, 404] : [200, 201, 404, 412];
-  if (!allowed.includes(status)) return `${call.input.f} was answered ${status}: ${body}`;
+  if (!allowed.includes(status)) return `${call.input.f} returned ${status}: ${body}`;
   if (status === 404) return { status };
   const { revision, value } = JSON.parse(body);
   if (status === 412) return typeof revision === "number" ? { status, revision } : { status };

@@ -103,7 +103,7 @@ function refused(watched: Watched, tally: Tally, reason: string): void {
 function checkEntry(watched: Watched, index: LogIndex, content: string): void {
   const applied = watched.facts.entries.get(index);
   if (applied === undefined || contentsOf(applied).includes(content)) return;
-  const message = `${placeOf(watched)}: the entry at ${index} is another one`;
+  const message = `${placeOf(watched)}: the entry at index ${index} does not contain the proposal`;
   watched.report(new Violation("an answer is about its own entry", message));
 }
 
@@ -117,7 +117,7 @@ function checkTally(watched: Watched, { proposed, refused, applied }: Tally, rea
   if (applied <= proposed - refused) return;
   const message = `${
     placeOf(watched)
-  }: refused (${reason}), and ${applied} of ${proposed} were applied`;
+  }: proposal was rejected (${reason}), but ${applied} of ${proposed} were applied`;
   watched.report(new Violation("what was refused is never applied", message));
 }
 
@@ -125,7 +125,7 @@ function checkRead(watched: Watched, neededIndex: number, seenIndex: number): vo
   if (seenIndex >= neededIndex) return;
   const message = `${
     placeOf(watched)
-  } answers at ${seenIndex}; ${neededIndex} was committed before`;
+  } read at index ${seenIndex}, but ${neededIndex} was already committed`;
   watched.report(new Violation(READ, message));
 }
 
@@ -136,7 +136,7 @@ function checkLive(
   timeMs: number,
 ): void {
   if (expiresAtMs === undefined || expiresAtMs > timeMs) return;
-  const message = `${placeOf(watched)} shows ${key} ${timeMs - expiresAtMs} ms after its end`;
+  const message = `${placeOf(watched)} returned ${key} ${timeMs - expiresAtMs} ms after it expired`;
   watched.report(new Violation("what has expired is absent", message));
 }
 
@@ -172,7 +172,7 @@ function tapRounds(watched: Watched): void {
       if (outcome === "ready" && answered <= before) {
         const message = `${
           placeOf(watched)
-        } serves it by round ${answered}, and it came after ${before}`;
+        } served a read with round ${answered}, but it arrived after round ${before}`;
         watched.report(new Violation("a round vouches for the reads before it", message));
       }
       settle(outcome);

@@ -28,7 +28,7 @@ export function lookAtConfiguration(watched: Watched): void {
   ) {
     throw new Violation(
       "a configuration takes effect when it is applied",
-      `${placeOf(watched)} goes by ${active.incoming}/${active.outgoing}, and has applied ` +
+      `${placeOf(watched)} uses voters ${active.incoming}/${active.outgoing}, but has applied ` +
         `${voters}/${votersOutgoing} at ${confIndex}`,
     );
   }
@@ -56,8 +56,9 @@ export function tapChanges(watched: Watched): void {
     if (result.kind !== "appended") return result;
     for (const [index, term] of changes) {
       if (index >= result.index || index <= core.applied || core.termAt(index) !== term) continue;
-      const message = `${placeOf(watched)}: partition ${group} changes at ${result.index}, ` +
-        `with the change at ${index} not applied yet`;
+      const message =
+        `${placeOf(watched)}: partition ${group} appended a change at ${result.index} ` +
+        `before applying the change at ${index}`;
       watched.report(new Violation("one membership change at a time", message));
     }
     changes.set(result.index, result.term);

@@ -19,7 +19,7 @@ export function checkEntry(
   if (!raises && levelOfEntry(data) > Math.max(store.level, Level.First)) {
     const message = `${placeOf(watched)}: the entry at ${index} needs level ${
       levelOfEntry(data)
-    }, the partition has ${store.level}`;
+    }, but the partition is at ${store.level}`;
     watched.report(new Violation("no entry stands below its level", message));
   }
   if (!isShared(data)) return;
@@ -28,7 +28,7 @@ export function checkEntry(
     return "key" in command ? command.key : command.kind;
   });
   if (new Set(keys).size < keys.length) {
-    const message = `${placeOf(watched)}: the entry at ${index} names ${keys.join(", ")}`;
+    const message = `${placeOf(watched)}: the entry at ${index} writes ${keys.join(", ")}`;
     watched.report(new Violation("an entry names a key at most once", message));
   }
 }

@@ -115,5 +115,5 @@ export interface Watched {
 
 /** Formats the node, incarnation, partition and replica for a violation message. */
 export function placeOf({ node, life, replica }: Watched): string {
-  return `${node.name} life ${life}, partition ${replica.group}, replica ${replica.id}`;
+  return `${node.name} incarnation ${life}, partition ${replica.group}, replica ${replica.id}`;
 }

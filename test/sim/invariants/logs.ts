@@ -52,7 +52,7 @@ function takeEntries(watched: Watched, held: HeldLog, lastIndex: LogIndex): void
         "log matching",
         `${
           placeOf(watched)
-        }: entry ${index} of term ${term} follows term ${previous}, elsewhere ${known}`,
+        }: entry ${index} of term ${term} follows term ${previous}, but ${known} in another log`,
       );
     }
   }
@@ -67,7 +67,7 @@ export function checkAcknowledged(watched: Watched, lastIndex: LogIndex): void {
     "what was acknowledged stays",
     `${
       placeOf(watched)
-    } acknowledged ${promises.acknowledgedIndex} in its term, and ends at ${lastIndex}`,
+    } acknowledged ${promises.acknowledgedIndex} in this term, but its log ends at ${lastIndex}`,
   );
 }
 
@@ -83,7 +83,7 @@ function takeCommits(watched: Watched, committed: LogIndex): void {
     else if (known !== term) {
       throw new Violation(
         "committed prefix never changes",
-        `${placeOf(watched)} commits ${index} of term ${term}; it was of term ${known}`,
+        `${placeOf(watched)} committed ${index} with term ${term}, previously term ${known}`,
       );
     }
   }
@@ -97,7 +97,7 @@ function takeCommits(watched: Watched, committed: LogIndex): void {
     if (term !== core.term) {
       const message = `${
         placeOf(watched)
-      } leads term ${core.term} and commits ${committed} of ${term}`;
+      } leads term ${core.term} but committed ${committed} of term ${term}`;
       throw new Violation("a leader counts entries of its own term only", message);
     }
   }
@@ -114,7 +114,7 @@ function checkQuorum(watched: Watched, index: LogIndex): void {
   if (missing !== undefined && missingMajority(watched, core.configuration, index) !== undefined) {
     throw new Violation(
       "a quorum has acknowledged what is committed",
-      `${placeOf(watched)} commits ${index} of term ${core.termAt(index)}; ${missing}`,
+      `${placeOf(watched)} committed ${index} of term ${core.termAt(index)}; ${missing}`,
     );
   }
 }
@@ -135,10 +135,10 @@ function missingMajority(
       const held = facts.held.get(id);
       return held !== undefined && (held.terms[index] === term || index < held.firstIndex);
     });
-    if (holders.length * 2 <= voters.length) return `of ${voters} it is in ${holders}`;
+    if (holders.length * 2 <= voters.length) return `of voters ${voters}, only ${holders} store it`;
     const told = voters.filter((id) => (acknowledged.get(id) ?? 0) >= index);
     if (told.length * 2 <= voters.length || acknowledgedTerm !== core.term) {
-      return `of ${voters} it was acknowledged by ${told}`;
+      return `of voters ${voters}, only ${told} acknowledged it`;
     }
   }
   return undefined;
@@ -181,7 +181,7 @@ export function checkCompleteness(watched: Watched): void {
   if (wanted === undefined || found === wanted) return;
   throw new Violation(
     "leader completeness",
-    `${placeOf(watched)} leads term ${core.term} with term ${found} at the committed ${index} ` +
-      `of term ${wanted}; its log ends at ${core.lastIndex}`,
+    `${placeOf(watched)} leads term ${core.term} with term ${found} at committed index ${index}, ` +
+      `expected term ${wanted}; its log ends at ${core.lastIndex}`,
   );
 }

@@ -63,7 +63,7 @@ function checkDeleted(name: string, hosted: Hosted, facts: GroupFacts): void {
   if (!voters.includes(replicaId) && !outgoing.includes(replicaId)) return;
   throw new Violation(
     "a replica is deleted once its group does without it",
-    `${name} deletes replica ${replicaId} of partition ${partition}: ${voters}/${outgoing} vote`,
+    `${name} deleted replica ${replicaId} of partition ${partition}, but the voters are ${voters}/${outgoing}`,
   );
 }
 
@@ -81,8 +81,9 @@ export function checkRecord(
   if (text === undefined) return;
   const [knownVoters, knownOutgoing] = JSON.parse(text) as ReplicaId[][];
   if (sameIds(voters, knownVoters) && sameIds(votersOutgoing, knownOutgoing)) return;
-  const message = `partition ${partition} at ${confIndex}: told of ${voters}/${votersOutgoing}, ` +
-    `and ${knownVoters}/${knownOutgoing} vote`;
+  const message =
+    `partition ${partition} at ${confIndex}: recorded voters ${voters}/${votersOutgoing}, ` +
+    `actual voters ${knownVoters}/${knownOutgoing}`;
   watched.report(new Violation("the meta group is told of what is", message));
 }
 
@@ -98,6 +99,6 @@ export function checkLeavers(facts: GroupFacts, leaving: readonly ReplicaId[]): 
   if (orphaned.length === 0) return;
   throw new Violation(
     "voters leave as the map says",
-    `partition ${facts.group}: ${orphaned} left, and no map had said so`,
+    `partition ${facts.group}: voters ${orphaned} left, but no map removed them`,
   );
 }

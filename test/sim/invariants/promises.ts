@@ -59,7 +59,7 @@ function take(watched: Watched, message: Message, ledTerm: number): void {
       ) {
         throw new Violation(
           "followers of a live leader ignore campaigns",
-          `${placeOf(watched)} follows ${message.from} into term ${core.term}`,
+          `${placeOf(watched)} moved to term ${core.term} on a vote request from ${message.from}`,
         );
       }
   }
@@ -92,7 +92,7 @@ function checkStale(watched: Watched, { from, term, index }: Message, before: Lo
     "an acknowledgement counts in its term only",
     `${
       placeOf(watched)
-    } counts ${index} of term ${term} from ${from} in ${watched.replica.core.term}`,
+    } counted index ${index} of term ${term} from ${from} in term ${watched.replica.core.term}`,
   );
 }
 
@@ -122,8 +122,10 @@ function checkStable(watched: Watched, from: ReplicaId, index: LogIndex): void {
   if (other === undefined || other === watched) return;
   const { core } = other.replica;
   if (core.term !== watched.replica.core.term || core.stableIndex >= index) return;
-  const message = `${placeOf(other)} acknowledges ${index}, and has synced ${core.stableIndex}`;
-  throw new Violation("what is acknowledged is durable", message);
+  const message = `${
+    placeOf(other)
+  } acknowledged ${index}, but has synced only ${core.stableIndex}`;
+  throw new Violation("acknowledged entries are durable", message);
 }
 
 function takeVote(watched: Watched, { from, term }: Message): void {
@@ -150,17 +152,19 @@ export function checkRestart(watched: Watched): void {
   const { term, votes, committedIndex } = promises;
   const say = (what: string) =>
     new Violation("promises survive a restart", `${placeOf(watched)} ${what}`);
-  if (core.term < term) throw say(`begins in term ${core.term}, and had spoken in ${term}`);
+  if (core.term < term) {
+    throw say(`restarted in term ${core.term}, but had sent messages in term ${term}`);
+  }
   const voted = votes.get(core.term);
   if (voted !== undefined && core.vote !== voted) {
-    throw say(`knows of vote ${core.vote} in term ${core.term}, and had voted for ${voted}`);
+    throw say(`restarted with vote ${core.vote} in term ${core.term}, but had voted for ${voted}`);
   }
   checkAcknowledged(watched, core.lastIndex);
   if (committedIndex < core.firstIndex) return;
   const found = core.termAt(committedIndex);
   const wanted = facts.committedTerms[committedIndex];
   if (wanted === undefined || found === wanted) return;
-  throw say(`has term ${found} at ${committedIndex}, and had acknowledged term ${wanted} there`);
+  throw say(`has term ${found} at ${committedIndex}, but had acknowledged term ${wanted}`);
 }
 
 /** Checks that a new leader has received durable votes from a quorum that includes itself. */
@@ -174,7 +178,7 @@ export function checkVotes(watched: Watched): void {
     if (voters.length === 0 || granted.length * 2 > voters.length && !isMissingOwn) continue;
     throw new Violation(
       "a leader has a quorum's votes",
-      `${placeOf(watched)} leads term ${core.term} by the votes of ${granted} among ${voters}`,
+      `${placeOf(watched)} leads term ${core.term} with votes from ${granted} of ${voters}`,
     );
   }
 }
@@ -199,7 +203,7 @@ export function checkCampaign(watched: Watched, before: { role: number; term: nu
     if (voters.length === 0 || count * 2 > voters.length) continue;
     throw new Violation(
       "no campaign without a quorum's pre-votes",
-      `${placeOf(watched)} enters term ${term} with those of ${granted} among ${voters}`,
+      `${placeOf(watched)} entered term ${term} with pre-votes from ${granted} of ${voters}`,
     );
   }
 }

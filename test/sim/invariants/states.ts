@@ -33,7 +33,7 @@ export function tapMachine(
       onEntry(entry, data);
       if (machine instanceof StoreMachine) checkEntry(watched, machine.store, index, data);
     } else if (known !== entry) {
-      const message = `${placeOf(watched)} applies another entry at ${index}`;
+      const message = `${placeOf(watched)} applied a different entry at ${index}`;
       watched.report(new Violation("committed prefix never changes", message));
     }
     const result = apply(index, term, data, wanted);

@@ -88,7 +88,7 @@ export class Guarders {
     }
     const { appliedIndex } = await this.#retry((service) => service.read(key, OPTIONS));
     if (guard === "touched") await this.#transact([], [increment(key), { kind: "delete", key }]);
-    return { target: "absentSince", key, revision: appliedIndex };
+    return { target: "absentSince", key, revision: appliedIndex as number };
   }
 
   async #transact(compares: TxnCompare[], then: TxnOperation[]) {

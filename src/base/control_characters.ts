@@ -1,6 +1,8 @@
 // Identifies the characters that a terminal obeys instead of displaying, and escapes them.
 
-/** C0 and C1 controls, line and paragraph separators, direction overrides and the byte order mark. */
+/**
+ * C0 and C1 controls, line and paragraph separators, direction overrides and the byte order mark.
+ */
 export const CONTROL_CHARACTERS: RegExp = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_C}\ufeff]/gu;
 
 /**

@@ -1,5 +1,5 @@
-// Primitive state changes that all commands share: writing and removing a key, publishing the change
-// to watchers, and advancing partition time. They run only while an entry is being applied.
+// Primitive state changes that all commands share: writing and removing a key, publishing the
+// change to watchers, and advancing partition time. They run only while an entry is being applied.
 
 import type { Revision } from "../base/ids.ts";
 import { Level } from "../base/levels.ts";

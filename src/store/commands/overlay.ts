@@ -103,7 +103,8 @@ export class Overlay {
     if (expiry.kind !== "lease") return undefined;
     const lease = this.#leases.get(expiry.lease || this.revision);
     if (lease === undefined) return "no-lease";
-    // A lease outside the caller's prefixes looks like a missing one, so its existence stays hidden.
+    // A lease outside the caller's prefixes looks like a missing one, so its existence stays
+    // hidden.
     if (this.#caller?.prefixes?.every((prefix) => !lease.key.startsWith(prefix))) return "no-lease";
     return this.#leases.admitsKey(lease) ? undefined : "too-many-leases";
   }

@@ -137,7 +137,7 @@ export class ItemList {
     return this.#sizeBytes;
   }
 
-  // -------------------------------------------------------------------------------------- searching
+  // ------------------------------------------------------------------------------------- searching
 
   /** Index within the leaf that the last `#seek` returned. */
   #within = 0;
@@ -208,7 +208,7 @@ export class ItemList {
     }
   }
 
-  // --------------------------------------------------------------------------------------- changing
+  // -------------------------------------------------------------------------------------- changing
 
   /** Allocates a page. Forks always take full-size pages, so that the pages can be pooled. */
   #newPage(sizeBytes: number): Uint8Array {

@@ -95,7 +95,7 @@ const LAYOUTS: ReadonlyMap<ContentType, Layout> = new Map([
   ["application/x-redis-stream+json", STREAM],
 ]);
 
-// --------------------------------------------------------------------------------------------- reading
+// ----------------------------------------------------------------------------------------- reading
 
 export interface ItemsBounds {
   readonly itemsMax: number;
@@ -202,7 +202,7 @@ export function documentOf(
   return document.length > sizeBytesMax ? undefined : document;
 }
 
-// --------------------------------------------------------------------------------------------- writing
+// ----------------------------------------------------------------------------------------- writing
 
 /** Edits that add the items of a JSON value. */
 export interface DocumentEdits {

@@ -115,7 +115,7 @@ export class StreamItemReader {
   }
 }
 
-// --------------------------------------------------------------------------------------------- writing
+// ----------------------------------------------------------------------------------------- writing
 
 /** JSON fragments of one consumer on a page. */
 interface ShownConsumer {
@@ -207,7 +207,7 @@ function write(
   return `{${[...members, groups.document(quote)].join()}}`;
 }
 
-// --------------------------------------------------------------------------------------------- reading
+// ----------------------------------------------------------------------------------------- reading
 
 function countOf(value: unknown): number {
   if (Number.isSafeInteger(value) && value as number >= 0) return value as number;

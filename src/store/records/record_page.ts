@@ -85,7 +85,7 @@ export class RecordPage {
     this.begun = moment;
   }
 
-  // ---------------------------------------------------------------------------------------- writing
+  // --------------------------------------------------------------------------------------- writing
 
   /** Writes a record's header and returns the offset of its key. */
   writeHead(
@@ -130,7 +130,7 @@ export class RecordPage {
     this.view.setUint32(at + 10, revision - upper * 2 ** 32);
   }
 
-  // ---------------------------------------------------------------------------------------- reading
+  // --------------------------------------------------------------------------------------- reading
 
   slot(at: number): number {
     return this.view.getUint32(at);

@@ -180,7 +180,7 @@ export class Records {
     return hasMore;
   }
 
-  // ---------------------------------------------------------------------------------------- reading
+  // --------------------------------------------------------------------------------------- reading
 
   get(key: Key): StoredRecord | undefined {
     probe.takeKey(key);
@@ -292,7 +292,7 @@ export class Records {
     return this.#places.get(slot) === place;
   }
 
-  // --------------------------------------------------------------------------------------- changing
+  // -------------------------------------------------------------------------------------- changing
 
   /** Inserts or replaces a record. Returns its address, for the watch history. */
   set(record: NewRecord): Place {

@@ -72,7 +72,7 @@ export class SlotOrder {
     return this.#leaves.length * LEAF_WORDS * 4;
   }
 
-  // -------------------------------------------------------------------------------------- searching
+  // ------------------------------------------------------------------------------------- searching
 
   /** Returns the index of the leaf whose range contains `key`. */
   #leafFor(key: KeyProbe): number {
@@ -137,7 +137,7 @@ export class SlotOrder {
     return this.#size === 0 ? undefined : this.#leaves[0][SLOTS];
   }
 
-  // --------------------------------------------------------------------------------------- changing
+  // -------------------------------------------------------------------------------------- changing
 
   /** Appends a slot. Returns false, and adds nothing, unless its key is greater than all others. */
   append(key: KeyProbe, slot: number): boolean {

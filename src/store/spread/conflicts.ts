@@ -1,4 +1,5 @@
-// Lock conflict checks: which reads and writes are blocked by prepared cross-partition transactions.
+// Lock conflict checks: which reads and writes are blocked by prepared cross-partition
+// transactions.
 //
 // A write conflicts with any lock on its key. A read conflicts with an exclusive lock, and with a
 // shared lock on a key that has expired.

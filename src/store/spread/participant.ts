@@ -10,8 +10,8 @@
 // 5. Reject the part if one of its keys is leased. Otherwise lock all its keys, and vote yes or, if
 //    an operation failed or exceeded a limit, veto (invariant: lock-all-keys).
 //
-// Below feature level `BindingVotes` there are no vetoes: a failed operation is handled like a false
-// comparison, and leased keys are rejected before step 4.
+// Below feature level `BindingVotes` there are no vetoes: a failed operation is handled like a
+// false comparison, and leased keys are rejected before step 4.
 //
 // A `settle` entry releases the locks. For a commit it also applies the operations, caches the
 // result, and stores a commit record until `forget`. Settling an unknown attempt has no effect, so

@@ -102,11 +102,6 @@ export class Tracker {
     return this.#config.incoming.includes(id) || this.#config.outgoing.includes(id);
   }
 
-  /** Returns true if the configuration has a single voter and is not joint. */
-  isSingleton(): boolean {
-    return this.#incoming.length === 1 && this.#outgoing.length === 0;
-  }
-
   /** Resets all progress for a new term. Each replica is probed starting at `lastIndex + 1`. */
   resetProgress(self: ReplicaId, lastIndex: LogIndex): void {
     for (const progress of this.#members) {

@@ -1,4 +1,6 @@
-// Parser for server-sent events (WHATWG HTML §9.2).
+// Reads server-sent events (WHATWG HTML §9.2) from a response body.
+
+import { createParser } from "eventsource-parser";
 
 export interface StreamEvent {
   readonly event: string;
@@ -6,41 +8,16 @@ export interface StreamEvent {
   readonly id: string | undefined;
 }
 
-interface Fields {
-  event: string;
-  data: string[];
-  id: string | undefined;
-}
-
-/** Incremental parser that accepts arbitrary chunks and yields complete events. */
+/** Incremental parser that accepts arbitrary chunks and returns complete events. */
 export class EventParser {
-  #text = "";
-  #fields: Fields | undefined;
+  readonly #events: StreamEvent[] = [];
+  readonly #parser = createParser({
+    onEvent: ({ event = "message", data, id }) => this.#events.push({ event, data, id }),
+  });
 
-  *push(text: string): Generator<StreamEvent> {
-    this.#text += text;
-    for (let end = this.#text.indexOf("\n"); end >= 0; end = this.#text.indexOf("\n")) {
-      const line = this.#text.slice(0, end).replace(/\r$/, "");
-      this.#text = this.#text.slice(end + 1);
-      const event = this.#line(line);
-      if (event !== undefined) yield event;
-    }
-  }
-
-  #line(line: string): StreamEvent | undefined {
-    if (line === "") {
-      const fields = this.#fields;
-      this.#fields = undefined;
-      return fields === undefined ? undefined : { ...fields, data: fields.data.join("\n") };
-    }
-    const match = /^([^:]+):? ?(.*)$/.exec(line);
-    // A line that starts with a colon is a comment.
-    if (match === null) return undefined;
-    this.#fields ??= { event: "message", data: [], id: undefined };
-    if (match[1] === "event") this.#fields.event = match[2]!;
-    else if (match[1] === "data") this.#fields.data.push(match[2]!);
-    else if (match[1] === "id") this.#fields.id = match[2]!;
-    return undefined;
+  push(text: string): StreamEvent[] {
+    this.#parser.feed(text);
+    return this.#events.splice(0);
   }
 }
 

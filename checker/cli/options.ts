@@ -1,5 +1,6 @@
 // Parses the command-line arguments of `check`. Performs no I/O.
 
+import { parseArgs } from "node:util";
 import type { FailMeaning, Json, NilMeaning } from "../history/types.ts";
 import { type Format, FORMATS } from "../history/parse.ts";
 import {
@@ -71,20 +72,22 @@ export class UsageError extends Error {
   override name = "UsageError";
 }
 
-const FLAGS: ReadonlySet<string> = new Set(["minimize", "json", "help"]);
-const NAMED: ReadonlySet<string> = new Set([
-  "model",
-  "init",
-  "format",
-  "fail",
-  "nil",
-  "timeout",
-  "memory",
-  "jobs",
-  "html",
-  "consistency",
-  "version-order",
-]);
+const OPTIONS: Readonly<Record<string, { type: "string" | "boolean" }>> = {
+  "model": { type: "string" },
+  "init": { type: "string" },
+  "format": { type: "string" },
+  "fail": { type: "string" },
+  "nil": { type: "string" },
+  "timeout": { type: "string" },
+  "memory": { type: "string" },
+  "jobs": { type: "string" },
+  "html": { type: "string" },
+  "consistency": { type: "string" },
+  "version-order": { type: "string" },
+  "minimize": { type: "boolean" },
+  "json": { type: "boolean" },
+  "help": { type: "boolean" },
+};
 
 /**
  * Parses the arguments, or returns "help" if the user asked for help.
@@ -94,28 +97,25 @@ const NAMED: ReadonlySet<string> = new Set([
 export function parseArguments(args: readonly string[]): CliOptions | "help" {
   const files: string[] = [];
   const named = new Map<string, string>();
-  for (let i = 0; i < args.length; i++) {
-    const argument = args[i]!;
-    if (argument === "--") {
-      files.push(...args.slice(i + 1));
-      break;
+  // An argument with a single dash is a file name or a value, so it is hidden from `parseArgs`,
+  // which would split it into short options. Strict mode would reject values such as `--init -1`.
+  const masked = args.map((argument) => /^-[^-]/.test(argument) ? "-" : argument);
+  const { tokens } = parseArgs({ args: masked, options: OPTIONS, strict: false, tokens: true });
+  let isTerminated = false;
+  for (const token of tokens) {
+    if (token.kind === "option-terminator") {
+      isTerminated = true;
+    } else if (token.kind === "positional") {
+      if (args[token.index] === "-h" && !isTerminated) return "help";
+      files.push(args[token.index]!);
+    } else {
+      const { name, value, inlineValue, index } = token;
+      if (!Object.hasOwn(OPTIONS, name)) throw new UsageError(`unknown option --${name}`);
+      const isFlag = OPTIONS[name]!.type === "boolean";
+      if (isFlag && value !== undefined) throw new UsageError(`--${name} takes no value`);
+      if (!isFlag && value === undefined) throw new UsageError(`--${name} needs a value`);
+      named.set(name, inlineValue === false ? args[index + 1]! : value ?? "");
     }
-    if (argument === "-h") return "help";
-    if (!argument.startsWith("--")) {
-      files.push(argument);
-      continue;
-    }
-    const equals = argument.indexOf("=");
-    const name = argument.slice(2, equals < 0 ? undefined : equals);
-    if (FLAGS.has(name)) {
-      if (equals >= 0) throw new UsageError(`--${name} takes no value`);
-      named.set(name, "");
-      continue;
-    }
-    if (!NAMED.has(name)) throw new UsageError(`unknown option --${name}`);
-    const value = equals >= 0 ? argument.slice(equals + 1) : args[++i];
-    if (value === undefined) throw new UsageError(`--${name} needs a value`);
-    named.set(name, value);
   }
   if (named.has("help")) return "help";
   return build(files, named);

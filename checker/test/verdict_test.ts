@@ -299,6 +299,17 @@ Deno.test("counterexample rows include the node and time when the history record
   ]);
 });
 
+Deno.test("parseArguments() accepts file names and values that start with a dash", () => {
+  const args = ["-", "-a-b.edn", "--init", "-1", "--model=cas-register", "--", "-h", "--json"];
+  const options = parseArguments(args);
+  assertEquals(options !== "help" && [options.files, options.model, options.json], [
+    ["-", "-a-b.edn", "-h", "--json"],
+    { name: "cas-register", init: -1 },
+    false,
+  ]);
+  assertEquals(parseArguments(["h.edn", "-h", "--unknown"]), "help");
+});
+
 Deno.test("parseArguments() parses valid options and rejects invalid ones", () => {
   const options = parseArguments(
     [

@@ -5,45 +5,27 @@
 // policy therefore estimates the number of concurrent clients and waits for them:
 //
 // 1. While an earlier batch is uncommitted, wait for up to `COMMIT_MS_MAX`.
-// 2. After it commits, wait for up to `HOLD_MS_MAX` for its clients to send their next requests.
-// 3. While event loop iterations keep delivering requests, extend that wait to `COMING_MS_MAX`.
+// 2. After it commits, wait for up to `LINGER_MS_MAX` for its clients to send their next requests.
+// 3. While event loop iterations keep delivering requests, extend that wait to
+//    `EXTENDED_LINGER_MS_MAX`.
 //
 // The batch is sent as soon as it is full. Open-loop clients do not return on cue, so expired
 // lingers lower the threshold for a full batch.
 
 import type { Clock, TimerHandle } from "../platform/ports.ts";
+import {
+  COMMIT_MS_MAX,
+  EMPTY_ROUNDS,
+  EXPIRED_LINGERS_MAX,
+  EXTENDED_LINGER_MS_MAX,
+  FEW_CLIENTS,
+  FULL_FRACTION,
+  FULL_MAX,
+  LENIENT_BATCHES,
+  LINGER_MS_MAX,
+  OPEN_LOOP_FULL_FRACTION,
+} from "./tuning.ts";
 
-/** Maximum wait for the previous batch to commit. After that, sending is better than waiting. */
-export const COMMIT_MS_MAX = 4;
-/** Maximum wait after a commit if no requests arrive. */
-export const HOLD_MS_MAX = 1;
-/**
- * Maximum wait while requests keep arriving. A slow CPU reads {@linkcode FULL_MAX} in this time.
- */
-export const COMING_MS_MAX = 8;
-/** Fraction of the estimated clients that makes a batch full. A few clients are always late. */
-const FULL = 0.97;
-/**
- * Value of `FULL` after `WAITS_IN_VAIN` consecutive expired lingers, which indicate open-loop
- * clients.
- */
-const FULL_IN_VAIN = 0.34;
-const WAITS_IN_VAIN = 8;
-/**
- * Client count up to which a batch waits for every client, since a straggler costs a whole batch.
- */
-const FEW = 8;
-/**
- * Number of batches for which an expired linger lowers the threshold. During that time, one of a
- * few clients may be missing.
- */
-const LENIENT_BATCHES = 32;
-/**
- * Size at which a batch is always full. Waiting longer would save little and leave the disks idle.
- */
-export const FULL_MAX = 64;
-/** Number of consecutive event loop iterations without a request that end the wait. */
-export const EMPTY_ROUNDS = 3;
 /** Sentinel delay that means the next event loop iteration. No real duration is this small. */
 export const NEXT_ROUND_MS = Number.MIN_VALUE;
 
@@ -79,7 +61,7 @@ export class BatchFill {
    */
   isWhole(queued: number, waiting: number): boolean {
     this.#clients = Math.max(this.#clients, queued + waiting);
-    return queued >= FULL_MAX || this.#clients <= FEW && queued >= this.#clients;
+    return queued >= FULL_MAX || this.#clients <= FEW_CLIENTS && queued >= this.#clients;
   }
 
   /**
@@ -102,14 +84,17 @@ export class BatchFill {
     this.#idleSinceMs ??= nowMs;
     this.#seen = queued;
     const idleMs = nowMs - this.#idleSinceMs;
-    if (idleMs < HOLD_MS_MAX) return HOLD_MS_MAX - idleMs;
-    if (idleMs < COMING_MS_MAX && this.#roundsLeft-- > 0) return NEXT_ROUND_MS;
+    if (idleMs < LINGER_MS_MAX) return LINGER_MS_MAX - idleMs;
+    if (idleMs < EXTENDED_LINGER_MS_MAX && this.#roundsLeft-- > 0) return NEXT_ROUND_MS;
     // The linger expired, so some clients have left or slowed down.
     this.#clients = (this.#clients + queued) / 2;
     this.#waitsInVain++;
     // Do not extend a lenient period, so that a batch periodically tests whether the clients are
     // back.
-    if (this.#lenient === 0 && (this.#clients <= FEW || this.#waitsInVain >= WAITS_IN_VAIN)) {
+    if (
+      this.#lenient === 0 &&
+      (this.#clients <= FEW_CLIENTS || this.#waitsInVain >= EXPIRED_LINGERS_MAX)
+    ) {
       this.#lenient = LENIENT_BATCHES;
     }
     return 0;
@@ -119,9 +104,11 @@ export class BatchFill {
   #full(): number {
     const clients = this.#clients;
     if (this.#lenient === 0) {
-      return clients <= FEW ? Math.round(clients) : Math.floor(clients * FULL);
+      return clients <= FEW_CLIENTS ? Math.round(clients) : Math.floor(clients * FULL_FRACTION);
     }
-    return Math.floor(clients * (this.#waitsInVain < WAITS_IN_VAIN ? FULL : FULL_IN_VAIN));
+    return Math.floor(
+      clients * (this.#waitsInVain < EXPIRED_LINGERS_MAX ? FULL_FRACTION : OPEN_LOOP_FULL_FRACTION),
+    );
   }
 
   /** Records that a batch was proposed. */

@@ -10,15 +10,11 @@
 import type { ReplicaId } from "../base/ids.ts";
 import type { Clock, TimerHandle } from "../platform/ports.ts";
 import type { Message } from "../raft/mod.ts";
-
-/** Time that an update waits for an append with entries. */
-const DELAY_MS = 2;
-/** Maximum wait while proposals are queued, because their entries will be sent soon. */
-const COMING_MS_MAX = 10;
-/**
- * Age at which an update is sent with any group's entries. Until then it waits for its own group.
- */
-const RIDE_MS = 1;
+import {
+  COMMIT_UPDATE_DELAY_MS,
+  COMMIT_UPDATE_DELAY_MS_MAX,
+  PIGGYBACK_AFTER_MS,
+} from "./tuning.ts";
 
 /** Schedules the flushing of delayed commit updates for all groups on a node. */
 export class NoticeBoard {
@@ -47,10 +43,10 @@ export class NoticeBoard {
    * client requests are read before checking for proposals.
    */
   #wait(): void {
-    this.#timer = this.#clock.setTimer(DELAY_MS, () => {
+    this.#timer = this.#clock.setTimer(COMMIT_UPDATE_DELAY_MS, () => {
       this.#timer = this.#clock.defer(() => {
         const heldMs = this.#clock.monotonicMs() - this.#sinceMs;
-        if (heldMs < COMING_MS_MAX && this.#areEntriesComing()) this.#wait();
+        if (heldMs < COMMIT_UPDATE_DELAY_MS_MAX && this.#areEntriesComing()) this.#wait();
         else this.#release();
       });
     });
@@ -61,7 +57,9 @@ export class NoticeBoard {
    * nearly free.
    */
   entriesSent(sender: CommitNotices): void {
-    if (this.#timer === undefined || this.#clock.monotonicMs() - this.#sinceMs < RIDE_MS) return;
+    if (
+      this.#timer === undefined || this.#clock.monotonicMs() - this.#sinceMs < PIGGYBACK_AFTER_MS
+    ) return;
     // If only the sender has updates, its own entries are about to supersede them.
     if (this.#holders.size > 1 || !this.#holders.has(sender)) this.#release();
   }

@@ -2,22 +2,12 @@
 // so they share one message to each peer and one response.
 //
 // Reads that arrive later wait for the next round. The number of rounds in flight is limited per
-// node, but an unresponsive group delays the others by at most `PATIENCE_MS`.
+// node, but an unresponsive group delays the others by at most `READ_ROUND_TIMEOUT_MS`.
 
 import type { Clock, TimerHandle } from "../platform/ports.ts";
 import { afterHold } from "./batch_fill.ts";
 import type { RoundMember } from "./proposal_rounds.ts";
-
-/**
- * Maximum number of node-wide rounds in flight. A few hide the round-trip time, but many would
- * defeat batching.
- */
-const IN_FLIGHT_MAX = 3;
-/**
- * Age at which a round stops counting toward the limit, because one of its groups has unreachable
- * or distant followers.
- */
-const PATIENCE_MS = 10;
+import { READ_ROUND_TIMEOUT_MS, READ_ROUNDS_IN_FLIGHT_MAX } from "./tuning.ts";
 
 /** The ReadIndex rounds that groups started in one turn. */
 interface JointRound {
@@ -63,10 +53,12 @@ export class ReadRounds {
       this.#wait(holdMs, nowMs);
       return undefined;
     }
-    this.#inFlight = this.#inFlight.filter(({ startedMs }) => nowMs < startedMs + PATIENCE_MS);
-    if (this.#inFlight.length >= IN_FLIGHT_MAX) {
+    this.#inFlight = this.#inFlight.filter(({ startedMs }) =>
+      nowMs < startedMs + READ_ROUND_TIMEOUT_MS
+    );
+    if (this.#inFlight.length >= READ_ROUNDS_IN_FLIGHT_MAX) {
       this.want(member);
-      this.#wait(this.#inFlight[0].startedMs + PATIENCE_MS - nowMs, nowMs);
+      this.#wait(this.#inFlight[0].startedMs + READ_ROUND_TIMEOUT_MS - nowMs, nowMs);
       return undefined;
     }
     this.#wanting.delete(member);

@@ -1,15 +1,14 @@
 // Tests the adaptive batching policy: when a batch is proposed and how long it may linger.
 
 import { assert, assertEquals } from "@std/assert";
+import { BatchFill, NEXT_ROUND_MS } from "../../src/replica/batch_fill.ts";
 import {
-  BatchFill,
-  COMING_MS_MAX,
   COMMIT_MS_MAX,
   EMPTY_ROUNDS,
+  EXTENDED_LINGER_MS_MAX,
   FULL_MAX,
-  HOLD_MS_MAX,
-  NEXT_ROUND_MS,
-} from "../../src/replica/batch_fill.ts";
+  LINGER_MS_MAX,
+} from "../../src/replica/tuning.ts";
 
 /** Creates a policy that has just proposed a batch from `clients` concurrent clients. */
 function afterClients(clients: number): BatchFill {
@@ -38,25 +37,25 @@ Deno.test("a single client's proposals do not linger", () => {
 Deno.test("a batch lingers until the previous batch commits and its clients return", () => {
   const fill = afterClients(40);
   assertEquals(fill.holdMs(5, 35, 10), COMMIT_MS_MAX);
-  assertEquals(fill.holdMs(5, 0, 12), HOLD_MS_MAX);
-  assertEquals(fill.holdMs(30, 0, 12.5), HOLD_MS_MAX / 2);
+  assertEquals(fill.holdMs(5, 0, 12), LINGER_MS_MAX);
+  assertEquals(fill.holdMs(30, 0, 12.5), LINGER_MS_MAX / 2);
   assertEquals(fill.holdMs(39, 0, 12.5), 0);
 });
 
 Deno.test("a batch keeps lingering while event loop iterations deliver more requests", () => {
   const fill = afterClients(40);
-  assertEquals(fill.holdMs(5, 0, 10), HOLD_MS_MAX);
+  assertEquals(fill.holdMs(5, 0, 10), LINGER_MS_MAX);
   assertEquals(fill.holdMs(20, 0, 12), NEXT_ROUND_MS);
   assertEquals(fill.holdMs(30, 0, 14), NEXT_ROUND_MS);
   for (let i = 1; i < EMPTY_ROUNDS; i++) assertEquals(fill.holdMs(30, 0, 14), NEXT_ROUND_MS);
   assertEquals(fill.holdMs(30, 0, 14), 0);
 });
 
-Deno.test("slowly returning clients delay a batch by at most COMING_MS_MAX", () => {
+Deno.test("slowly returning clients delay a batch by at most EXTENDED_LINGER_MS_MAX", () => {
   const fill = afterClients(60);
   let nowMs = 10;
   for (let queued = 1; fill.holdMs(queued, 0, nowMs) > 0; queued++) nowMs += 0.9;
-  assert(nowMs - 10 <= COMING_MS_MAX + 0.9, `${nowMs - 10} ms`);
+  assert(nowMs - 10 <= EXTENDED_LINGER_MS_MAX + 0.9, `${nowMs - 10} ms`);
 });
 
 Deno.test("full batches resume after a lenient period even if another linger expires during it", () => {
@@ -94,7 +93,7 @@ Deno.test("a batch of FULL_MAX proposals does not linger", () => {
 Deno.test("the last remaining client soon stops lingering", () => {
   const fill = afterClients(64);
   let waits = 0;
-  for (let nowMs = 0; nowMs < 100; nowMs += HOLD_MS_MAX) {
+  for (let nowMs = 0; nowMs < 100; nowMs += LINGER_MS_MAX) {
     if (holdMs(fill, 1, 0, nowMs) > 0) waits++;
     else fill.taken();
   }
@@ -103,7 +102,7 @@ Deno.test("the last remaining client soon stops lingering", () => {
 
 Deno.test("a few closed-loop clients share each batch", () => {
   const fill = afterClients(3);
-  assertEquals(fill.holdMs(2, 0, 10), HOLD_MS_MAX);
+  assertEquals(fill.holdMs(2, 0, 10), LINGER_MS_MAX);
   assertEquals(fill.holdMs(3, 0, 10.5), 0);
 });
 
@@ -112,7 +111,7 @@ Deno.test("after an expired linger, batches temporarily stop waiting for one of 
   const isHeld = (nowMs: number) => {
     fill.holdMs(1, 2, nowMs);
     const held = fill.holdMs(2, 0, nowMs) > 0;
-    if (held) holdMs(fill, 2, 0, nowMs + HOLD_MS_MAX);
+    if (held) holdMs(fill, 2, 0, nowMs + LINGER_MS_MAX);
     fill.taken();
     return held;
   };

@@ -2,7 +2,7 @@
 // other groups or by the WAL.
 
 import { assertEquals } from "@std/assert";
-import { COMMIT_MS_MAX } from "../../src/replica/batch_fill.ts";
+import { COMMIT_MS_MAX } from "../../src/replica/tuning.ts";
 import { ProposalRounds, type RoundMember } from "../../src/replica/proposal_rounds.ts";
 import { Incarnation, Scheduler, SimClock } from "../sim/clock.ts";
 

@@ -213,8 +213,8 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
     breaks: "a multi-partition read is a consistent cut",
     recipe: VOTES,
     file: "src/store/reads.ts",
-    target: "    if (isLockedForReading(state, key)) return false;\n",
-    replacement: "",
+    target: "if (isLockedForReading(state, key)) return false;",
+    replacement: "if (revision < 0 && isLockedForReading(state, key)) return false;",
   },
   {
     name: "moment-of-one-look",

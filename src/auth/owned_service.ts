@@ -38,7 +38,7 @@ export function ownedService(node: NodeService, scope: Scope, digest: Digest): N
     {
       write: (command, idempotency, options) =>
         service.write(ownLeases(command), ownIdempotency(idempotency), options),
-      // A transaction over several partitions cannot use leases.
+      // A cross-partition transaction cannot use leases.
       transact: (command, idempotency, options) =>
         service.transact(command, ownIdempotency(idempotency), options),
       writeEach: (changes, ...rest) =>

@@ -12,7 +12,9 @@ export type Role = typeof ROLES[number];
 export interface Principal {
   /** The name in the token file, which is unique there and survives a rotated secret. */
   readonly name: string;
-  /** The name under which its idempotency keys, sessions and leases are kept; absent: `name`. */
+  /**
+   * The name under which its idempotency keys, sessions and leases are stored. Defaults to `name`.
+   */
   readonly owner?: string | undefined;
   readonly roles: ReadonlySet<Role>;
   /** The prefixes of the keys it may use, one character per byte; undefined means all keys. */

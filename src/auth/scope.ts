@@ -1,6 +1,6 @@
-// The authorization check on what reaches the store. Frontends also check requests when they admit
-// them, to reject early with a precise error; this check does not depend on how a request was
-// parsed, so a route or command cannot forget it.
+// Authorization check on every access that reaches the store. Frontends also check requests when
+// they admit them, to reject early with a precise error. This check does not depend on how a
+// request was parsed, so a route or command cannot forget it.
 
 import type { Failure } from "../node/service.ts";
 import type { Clock, TimerHandle } from "../platform/ports.ts";

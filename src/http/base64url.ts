@@ -1,11 +1,11 @@
-// base64url without padding (RFC 4648 §5) of byte strings, one spelling for each: keys that neither a URL
-// nor JSON can carry as they are, and opaque cursors.
+// Canonical unpadded base64url (RFC 4648 §5) for byte strings. Used for opaque cursors, and for
+// keys that cannot be written in a URL or in JSON.
 
-/** Bytes, one character each; undefined if malformed. */
+/** Decodes to a string with one character per byte. Returns undefined if `text` is malformed. */
 export function decodeBase64Url(text: string): string | undefined {
   if (!/^[A-Za-z0-9_-]*$/.test(text) || text.length % 4 === 1) return undefined;
   const bytes = atob(text.replaceAll("-", "+").replaceAll("_", "/"));
-  // Unused trailing bits must be zero, or two texts would name one key.
+  // Unused trailing bits must be zero, or two encodings would name the same key.
   return encodeBase64Url(bytes) === text ? bytes : undefined;
 }
 

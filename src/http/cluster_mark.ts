@@ -1,6 +1,8 @@
-// Marks cursors and entity tags with the cluster that gave them. A cluster that was restored or created anew at the
-// same address counts its revisions anew, and would take the old cluster's for its own. Those without a mark are taken
-// for ever.
+// Cluster ID suffix for cursors and ETags.
+//
+// A cluster that is restored or recreated at the same address restarts its revisions, and would
+// otherwise accept the old cluster's cursors and ETags as its own. Values without a suffix are
+// always accepted, for compatibility.
 
 import { Level } from "../base/levels.ts";
 import type { NodeService } from "../node/service.ts";
@@ -9,19 +11,24 @@ const MARK_LENGTH = 8;
 
 type Marking = Pick<NodeService, "clusterId" | "dataPartitions" | "levelOf">;
 
-/** How this cluster signs; empty while the node does not know which it belongs to, and can judge no mark. */
+/**
+ * Returns this cluster's suffix. It is empty, and no suffix is checked, until the cluster ID is
+ * known.
+ */
 export function clusterMark({ clusterId }: Pick<NodeService, "clusterId">): string {
   return clusterId.slice(0, MARK_LENGTH);
 }
 
-/** The mark, after a dot; empty while some node can't read it. */
+/**
+ * Returns the suffix to append, including its dot. It is empty until every node can parse suffixes.
+ */
 export function markToGive(service: Marking): string {
   const [partition] = service.dataPartitions();
   const isKnown = partition !== undefined && service.levelOf(partition) >= Level.ClusterMarks;
   return isKnown ? `.${clusterMark(service)}` : "";
 }
 
-/** A cursor without its mark; undefined if it is another cluster's. */
+/** Strips the suffix from a cursor. Returns undefined if another cluster issued the cursor. */
 export function ownCursor(
   text: string,
   service: Pick<NodeService, "clusterId">,

@@ -1,6 +1,8 @@
-// POST routes that take a JSON document: reads and bounds the body, asks whether the token allows what the document asks
-// for, and has its schema check it. Schemas are loaded on first use: zod costs 60 ms at start, and many nodes never get
-// such a request. They describe the API, too.
+// Common pipeline for POST routes with a JSON body: read the body within its size limit, parse it,
+// authorize its operations, then validate it against the route's schema.
+//
+// The schemas also generate the OpenAPI document. They are loaded lazily, because zod adds 60 ms to
+// startup.
 
 import { assert } from "../base/assert.ts";
 import { ADMIN_BODY_SIZE_BYTES_MAX } from "../base/limits.ts";
@@ -17,7 +19,7 @@ import { ROUTES } from "./routes.ts";
 import { TimeSlices } from "../node/time_slices.ts";
 import { refuseConditions, refuseUnmet } from "./unmet_headers.ts";
 
-/** What was loaded, once a process. */
+/** Lazily loaded modules, shared by the whole process. */
 interface Loaded {
   readonly documents: ReadonlyMap<Route, (host: RouteHost) => SchemaRoute>;
   readonly descriptions: ReadonlyMap<Route, RouteDescription>;
@@ -28,8 +30,8 @@ let loaded: Loaded | undefined;
 let loading: Promise<void> | undefined;
 
 /**
- * Loads the schemas before their first use. A simulation must do so: loading takes real time, which it does not wait
- * for.
+ * Loads the schemas ahead of their first use. Simulations must call this, because loading takes
+ * real time and the simulated clock does not wait for it.
  */
 export function preloadSchemaRoutes(): Promise<void> {
   return loading ??= load();
@@ -73,7 +75,7 @@ export class DocumentRoutes implements ApiDescription {
     }));
   }
 
-  /** Rejects with RequestError. */
+  /** Handles a POST to `route`. Rejects with `RequestError`. */
   async post(
     route: DocumentRoute,
     request: Request,
@@ -108,7 +110,7 @@ export class DocumentRoutes implements ApiDescription {
     return response;
   }
 
-  /** The routes of documents, made for this node. */
+  /** Loads the schemas if necessary and returns the routes bound to this host. */
   async #load(): Promise<ReadonlyMap<Route, SchemaRoute>> {
     if (loaded === undefined) await preloadSchemaRoutes();
     return this.#routes ??= new Map(
@@ -117,12 +119,12 @@ export class DocumentRoutes implements ApiDescription {
   }
 }
 
-/** Whether any document at all could be allowed. */
+/** Reports whether the principal has a role that could allow any operation. */
 function mayUseDocuments({ roles }: Principal): boolean {
   return roles.has("read") || roles.has("write");
 }
 
-/** Why the holder may not do what the document asks for; undefined if it may do all of it. */
+/** Returns a 403 response unless the principal may perform every operation in `document`. */
 function refusal(
   { keys }: DocumentRoute,
   document: unknown,

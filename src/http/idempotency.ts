@@ -1,5 +1,9 @@
-// How a retry of a write is recognised: by `Idempotency-Key`, or by the session header of the SDK, and a
-// fingerprint of the request, so that a key used for two requests is noticed (RULES 16, 17).
+// Parses the idempotency headers of a write and computes its request fingerprint.
+//
+// A retry is identified by `Idempotency-Key` or by the SDK's `Pontoon-Session`. The fingerprint
+// detects a key or sequence number that is reused for a different request (invariants:
+// session-retention, request-fingerprint). Fingerprints are replicated and stored, so their inputs
+// and hash functions must not change.
 
 import { concatBytes, utf8Bytes } from "../base/bytes.ts";
 import { Slab } from "../base/codec.ts";
@@ -10,31 +14,35 @@ import { RequestError } from "./problem.ts";
 import type { RequestHeaders } from "./request_headers.ts";
 
 /**
- * `Pontoon-Session: 32 HEX DIGITS;seq=N;ack=M`; then `;scope=all` if M holds for all partitions, and `;quick` for a
- * fingerprint by {@linkcode quickFingerprint}.
+ * Matches `Pontoon-Session: 32 HEX DIGITS;seq=N;ack=M`. An optional `;scope=all` means that M
+ * applies to all partitions, and an optional `;quick` selects {@linkcode quickFingerprint}.
  */
 const SESSION =
   /^([0-9a-f]{32}) *; *seq=([1-9]\d{0,14}) *; *ack=(0|[1-9]\d{0,14})(?: *; *scope=(all))?( *; *quick)?$/;
-/** Visible characters; spaces within quotes, too. The number of a batch's operation may follow. */
+/**
+ * Matches visible ASCII, or a quoted string that may contain spaces and end in a batch operation's
+ * index.
+ */
 const KEY = /^(?:[\x21-\x7e]+|"[\x20-\x7e]+"(?:\/\d+)?)$/;
 
-/** Everything that makes a request, beside its body: two requests are the same if all of it is equal. */
+/** The parts of a request, other than its body, that are hashed into its fingerprint. */
 export interface RequestIdentity {
   readonly method: string;
-  /** The pattern of the route, not the path: the key stands in `key`. */
+  /** Route pattern, without the key. */
   readonly route: string;
   readonly key: string;
-  /** Query parameters other than the key, and conditions; undefined where absent. */
+  /** Conditions and query parameters other than the key. Absent ones are undefined. */
   readonly details: readonly (string | number | null | undefined)[];
   readonly contentType: string;
 }
 
-/** The headers that identify a write. */
+/** Headers that identify a write across retries. */
 export type PlaceHeaders = Pick<RequestHeaders, "idempotencyKey" | "session">;
 
 /**
- * The headers of each operation of a batch, which is remembered by itself (RULES 17): under KEY/i, or at
- * the i-th sequence from the session header's on. Throws RequestError.
+ * Derives the idempotency headers for each operation of a batch, whose results are cached
+ * individually (invariant: request-fingerprint). Operation i uses `KEY/i`, or the session's
+ * sequence number plus i. Throws `RequestError`.
  */
 export function placesOf(
   { idempotencyKey, session }: PlaceHeaders,
@@ -52,14 +60,14 @@ export function placesOf(
   });
 }
 
-/** Whether a write carries an idempotency of any kind, well-formed or not. */
+/** Reports whether a write has an idempotency header, valid or not. */
 export function asksForIdempotency({ idempotencyKey, session }: RequestHeaders): boolean {
   return idempotencyKey !== null || session !== null;
 }
 
 /**
- * The idempotency of a write; undefined if its headers give none, and then nothing is hashed.
- * Throws RequestError.
+ * Builds a write's idempotency record. Returns undefined, without hashing, if the write has no
+ * idempotency header. Throws `RequestError`.
  */
 export function idempotencyOf(
   headers: PlaceHeaders,
@@ -88,13 +96,16 @@ export function idempotencyOf(
   };
 }
 
-/** What a session acknowledges in one partition is no word about others. Throws RequestError. */
+/**
+ * Throws `RequestError` if a cross-partition write uses a session without `;scope=all`. The `ack`
+ * of such a session is valid for one partition only.
+ */
 export function checkScope({ session }: PlaceHeaders): void {
   if (session === null || matchSession(session, null)[4] !== undefined) return;
   throw new RequestError(
     "cross-partition",
-    "The keys are of several partitions, and the session acknowledges each by itself: such a " +
-      "transaction needs a session of its own, with ;scope=all, or an Idempotency-Key",
+    "The keys span multiple partitions, but the session acknowledges writes per partition: " +
+      "use a separate session with ;scope=all, or an Idempotency-Key",
   );
 }
 
@@ -102,14 +113,14 @@ function matchSession(session: string, idempotencyKey: string | null): RegExpExe
   if (idempotencyKey !== null) {
     throw new RequestError(
       "invalid-header",
-      "Idempotency-Key and Pontoon-Session exclude each other",
+      "Idempotency-Key and Pontoon-Session are mutually exclusive",
     );
   }
   const match = SESSION.exec(session);
   if (match !== null) return match;
   throw new RequestError(
     "invalid-header",
-    `Pontoon-Session: ${session}: it takes 32 lower-case hex digits;seq=N;ack=M, N from 1, M from 0, and may end in ;scope=all`,
+    `Pontoon-Session: ${session}: must be 32 lower-case hex digits;seq=N;ack=M with N from 1 and M from 0, optionally followed by ;scope=all`,
   );
 }
 
@@ -117,13 +128,16 @@ function checkedKey(key: string): string {
   if (key.length > IDEMPOTENCY_KEY_SIZE_BYTES_MAX || !KEY.test(key)) {
     throw new RequestError(
       "invalid-header",
-      `Idempotency-Key takes 1 to ${IDEMPOTENCY_KEY_SIZE_BYTES_MAX} visible ASCII characters, spaces only within double quotes`,
+      `Idempotency-Key must be 1 to ${IDEMPOTENCY_KEY_SIZE_BYTES_MAX} visible ASCII characters, with spaces only inside double quotes`,
     );
   }
   return key;
 }
 
-/** JSON separates the parts; the body is hashed on its own, so that it need not be copied. */
+/**
+ * Computes a SHA-256 fingerprint. JSON delimits the fields, and the body is hashed separately to
+ * avoid a copy.
+ */
 function fingerprintOf(
   digest: Digest,
   identity: RequestIdentity,
@@ -134,27 +148,31 @@ function fingerprintOf(
   return digest.sha256(concatBytes([digest.sha256(body), head])).slice(0, FINGERPRINT_SIZE_BYTES);
 }
 
-/** A buffer for each fingerprint would cost more than its hash. */
+/** Allocator for fingerprints. A separate buffer for each would cost more than the hash. */
 const slab = new Slab();
-/** Longer bodies are hashed by SHA-256 first: natively, that is the quicker way then. */
+/** Body size above which the body is first reduced with native SHA-256, which is then faster. */
 const QUICK_SIZE_BYTES_MAX = 1024;
-/** Until what came last has reached all of the hash. */
+/** Extra rounds that mix the last input into the whole state. */
 const QUICK_STEPS_LAST = 4;
 
 /**
- * The same by a hash of 128 bits that costs a twentieth of SHA-256 on short requests. It notices two requests at one place
- * of a session, as of a program that was copied while it ran; it need not withstand an attacker, who could only fool
- * himself.
+ * Computes a fingerprint with a non-cryptographic 128-bit hash that costs 1/20 of SHA-256 on short
+ * requests.
+ *
+ * It detects two different requests with the same session and sequence number, as from a cloned
+ * process. It need not resist deliberate collisions, which would affect only the attacker's own
+ * session.
  */
 export function quickFingerprint(
   digest: Digest,
   { method, route, key, details, contentType }: RequestIdentity,
   body: Uint8Array,
 ): Uint8Array<ArrayBuffer> {
-  // Only the key, which comes last, can hold a line break.
+  // Only the key, which comes last, can contain a newline, so the encoding is unambiguous.
   const head = `${method}\n${route}\n${contentType}\n${details.join()}\n${key}`;
   const bytes = body.length > QUICK_SIZE_BYTES_MAX ? digest.sha256(body) : body;
-  // Two characters and four bytes a step. What is missing at the end counts as 0; the lengths tell.
+  // Each round consumes two characters or four bytes. Input is zero-padded, and the lengths in the
+  // initial state distinguish padding from data.
   let a = 1779033703 ^ head.length;
   let b = 3144134277 ^ bytes.length;
   let c = 1013904242;

@@ -1,5 +1,5 @@
-// Increments as documents give them, for POST /key/KEY/increment and for transactions. Numbers beyond what JSON keeps
-// exactly are given as decimal text. Throws RequestError.
+// Parses increment operations for `POST /key/KEY/increment` and for transactions. Integers beyond
+// 2^53 are given as decimal strings. Invalid input throws `RequestError`.
 
 import type { Expiry, IncrementOperation, Key } from "../store/types.ts";
 import { jsonOf } from "./json/document.ts";
@@ -9,16 +9,16 @@ import { TEXT_TYPE } from "./value_format.ts";
 
 type Whole = number | string;
 
-/** The members of an increment beside its key; each may be left out. */
+/** The fields of an increment other than its key. */
 interface IncrementMembers {
-  /** The number to add; absent: 1. */
+  /** Amount to add. Defaults to 1. */
   readonly by?: Whole;
-  /** The value of a missing key; absent: 0. */
+  /** Value assumed for a missing key. Defaults to 0. */
   readonly initial?: Whole;
   readonly min?: Whole;
   readonly max?: Whole;
   readonly beyond?: "fail" | "clamp" | "wrap";
-  /** Seconds to live from now; null: for ever; absent: as before. */
+  /** New TTL in seconds. Null removes the TTL; if omitted, the TTL is unchanged. */
   readonly ttl?: number | null;
 }
 
@@ -34,11 +34,11 @@ function wholeOf(value: unknown, name: string): bigint | undefined {
   if (number !== undefined && BigInt.asIntN(64, number) === number) return number;
   throw new RequestError(
     "invalid-body",
-    `${name}: it takes a whole number of 64 bits, beyond 2^53 as text`,
+    `${name}: must be a 64-bit integer, given as a string beyond 2^53`,
   );
 }
 
-/** The expiry that a document's `ttl` stands for; undefined if it is absent. */
+/** Parses a `ttl` field. Returns undefined if it is absent. */
 export function expiryOf(ttl: unknown): Expiry | undefined {
   if (ttl === undefined) return undefined;
   if (ttl === null) return { kind: "none" };
@@ -47,15 +47,15 @@ export function expiryOf(ttl: unknown): Expiry | undefined {
   }
   throw new RequestError(
     "invalid-body",
-    `ttl: it takes seconds from ${TTL_SECONDS_MIN} to ${TTL_SECONDS_MAX}, or null for ever`,
+    `ttl: must be seconds from ${TTL_SECONDS_MIN} to ${TTL_SECONDS_MAX}, or null for no expiry`,
   );
 }
 
-/** The operation of a document of which only the members' names were checked. */
+/** Validates the field values of an increment and builds the operation. */
 export function incrementOf(key: Key, members: IncrementMembers): IncrementOperation {
   const { beyond } = members;
   if (!BEYOND.has(beyond)) {
-    throw new RequestError("invalid-body", "beyond: it takes fail, clamp or wrap");
+    throw new RequestError("invalid-body", "beyond: must be fail, clamp or wrap");
   }
   const min = wholeOf(members.min, "min");
   const max = wholeOf(members.max, "max");
@@ -75,14 +75,17 @@ export function incrementOf(key: Key, members: IncrementMembers): IncrementOpera
   };
 }
 
-/** The operation of a request's body, a JSON object. */
+/** Parses a JSON request body into an increment operation. */
 export function incrementOfBody(key: Key, body: Uint8Array): IncrementOperation {
   const document = jsonOf(body);
   const isObject = typeof document === "object" && document !== null && !Array.isArray(document);
   const stray = isObject ? Object.keys(document as object).find((name) => !NAMES.has(name)) : "";
   if (stray !== undefined) {
     const names = [...NAMES].join(", ");
-    throw new RequestError("invalid-body", `It takes a JSON object of ${names}; {} adds 1`);
+    throw new RequestError(
+      "invalid-body",
+      `The body must be a JSON object with only the fields ${names}; {} adds 1`,
+    );
   }
   return incrementOf(key, document as IncrementMembers);
 }

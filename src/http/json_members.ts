@@ -1,5 +1,5 @@
-// Keys and values in JSON documents: `key` or `key64`, `value` (text, or base64 with `encoding`) or
-// `json`. Throws RequestError.
+// Parses the key and value fields of JSON request bodies: `key` or `key64`, and `value` (text, or
+// base64 with `encoding`) or `json`. Invalid input throws `RequestError`.
 
 import { bytesFromLatin1, latin1FromBytes } from "../base/bytes.ts";
 import { Slab } from "../base/codec.ts";
@@ -8,44 +8,44 @@ import { RequestError } from "./problem.ts";
 import { checkedLength, keyFromBase64Url } from "./request_key.ts";
 import { keyText, storedContentType } from "./value_format.ts";
 
-/** Of the values of requests, which the store copies. */
+/** Allocator for request values. They are short-lived, because the store copies them. */
 const slab = new Slab();
 
 const ASCII = /^\p{ASCII}*$/u;
 
-/** A lone surrogate has no UTF-8 form: it would turn into another key or value. */
+/** Encodes `text` as UTF-8. Rejects unpaired surrogates, which encoding would silently replace. */
 function textBytes(text: string, what: string): Uint8Array<ArrayBuffer> {
   if (!text.isWellFormed()) {
-    throw new RequestError("invalid-body", `${what} holds half a surrogate pair`);
+    throw new RequestError("invalid-body", `${what} contains an unpaired surrogate`);
   }
   return slab.utf8(text);
 }
 
-/** The key in `name` or `name64`. */
+/** Parses a key from the field `name` or `name64`. Exactly one must be present. */
 export function keyOf(text: string | undefined, base64: string | undefined, name: string): Key {
   if ((text === undefined) === (base64 === undefined)) {
-    throw new RequestError("invalid-body", `Exactly one of ${name} and ${name}64 is needed`);
+    throw new RequestError("invalid-body", `Exactly one of ${name} and ${name}64 is required`);
   }
   if (text === undefined) return keyFromBase64Url(base64!);
   return checkedLength(ASCII.test(text) ? text : latin1FromBytes(textBytes(text, name)));
 }
 
-/** How a document gives a value. */
+/** The fields that specify a value. */
 interface ValueMembers {
   readonly value?: string;
   readonly encoding?: "base64";
   readonly json?: unknown;
 }
 
-/** The value's bytes. */
+/** Returns the bytes of the value. */
 export function valueOf(members: ValueMembers): Uint8Array<ArrayBuffer> {
   const { value, encoding, json } = members;
   if ((value === undefined) === (json === undefined)) {
-    throw new RequestError("invalid-body", "Exactly one of value and json is needed");
+    throw new RequestError("invalid-body", "Exactly one of value and json is required");
   }
   if (value === undefined) {
     if (encoding !== undefined) {
-      throw new RequestError("invalid-body", "encoding belongs to value, not to json");
+      throw new RequestError("invalid-body", "encoding can be used with value, but not with json");
     }
     return textBytes(JSON.stringify(json), "json");
   }
@@ -57,7 +57,7 @@ export function valueOf(members: ValueMembers): Uint8Array<ArrayBuffer> {
   }
 }
 
-/** A value to be stored, with the content type it is stored with. */
+/** Returns the value and content type to store, after checking the size limit. */
 export function storedValueOf(
   members: ValueMembers & { readonly contentType?: string },
   key: Key,
@@ -67,7 +67,7 @@ export function storedValueOf(
   if (value.length > valueSizeBytesMax) {
     throw new RequestError(
       "value-too-large",
-      `The value of ${keyText(key)} may have ${valueSizeBytesMax} bytes at most`,
+      `The value of ${keyText(key)} exceeds the limit of ${valueSizeBytesMax} bytes`,
     );
   }
   const given = members.contentType ?? (members.json === undefined ? null : "application/json");

@@ -1,5 +1,5 @@
-// The keys that a scan or a watch asks for: prefixes and bounds, as text or in base64url, and the partitions that can
-// hold such keys. Throws RequestError on an invalid range.
+// Parses the key range of a scan or watch (prefix and bounds, as text or base64url), and finds the
+// partitions that can hold it. Invalid input throws `RequestError`.
 
 import { latin1FromBytes, prefixEnd, utf8Bytes } from "../base/bytes.ts";
 import type { PartitionId } from "../base/ids.ts";
@@ -10,18 +10,18 @@ import type { Key } from "../store/types.ts";
 import { decodeBase64Url } from "./base64url.ts";
 import { RequestError } from "./problem.ts";
 
-/** By which a request names a range. */
+/** Query parameters that specify a range. */
 export const RANGE_PARAMETERS = ["prefix", "prefix64", "start", "start64", "end", "end64"];
 
-/** Half-open; `end` undefined: no bound. */
+/** A half-open key range. An undefined `end` means no upper bound. */
 export interface KeyRange {
   readonly start: Key;
   readonly end: Key | undefined;
 }
 
 /**
- * The bytes of `name` or of `name64`, one character each; undefined if neither is given. They may be
- * empty, and as long as a key. Throws RequestError.
+ * Returns the parameter `name` or `name64` with one character per byte, or undefined if neither is
+ * present. The value may be empty and is limited to the maximum key size. Throws `RequestError`.
  */
 export function bytesParameter(
   parameters: ReadonlyMap<string, string>,
@@ -30,7 +30,7 @@ export function bytesParameter(
   const text = parameters.get(name);
   const base64 = parameters.get(`${name}64`);
   if (text !== undefined && base64 !== undefined) {
-    throw new RequestError("invalid-parameter", `${name} and ${name}64 exclude each other`);
+    throw new RequestError("invalid-parameter", `${name} and ${name}64 are mutually exclusive`);
   }
   let bytes: string | undefined;
   if (text !== undefined) bytes = latin1FromBytes(utf8Bytes(text));
@@ -43,7 +43,7 @@ export function bytesParameter(
   if (bytes !== undefined && bytes.length > KEY_SIZE_BYTES_MAX) {
     throw new RequestError(
       "key-too-long",
-      `${name} has ${bytes.length} bytes; ${KEY_SIZE_BYTES_MAX} are allowed`,
+      `${name} has ${bytes.length} bytes; the limit is ${KEY_SIZE_BYTES_MAX}`,
     );
   }
   return bytes;
@@ -69,7 +69,10 @@ export function rangeOf(
   return { start: bound, end: bound };
 }
 
-/** Partitions that may hold keys with `prefix`, ascending: one, if the prefix has a whole hash tag. */
+/**
+ * Returns the partitions that can hold keys with `prefix`, in ascending order. A prefix that
+ * contains a complete hash tag maps to one partition.
+ */
 export function partitionsOfPrefix(service: NodeService, prefix: string): readonly PartitionId[] {
   return hashTag(prefix) === undefined ? service.dataPartitions() : [service.partitionOf(prefix)];
 }

@@ -1,4 +1,4 @@
-// What all routes of a node work with.
+// Dependencies shared by all route handlers.
 
 import type { NodeInfo, Scope } from "../auth/mod.ts";
 import type { Answers } from "../node/answers.ts";
@@ -8,17 +8,17 @@ import type { BodyReader } from "./request_body.ts";
 
 export interface RouteParts {
   readonly service: NodeService;
-  /** The rights that `service` enforces; undefined if the node asks for no tokens. */
+  /** The rights that `service` enforces. Undefined if authentication is disabled. */
   readonly scope?: Scope | undefined;
   readonly clock: Clock;
   readonly digest: Digest;
   readonly log: Log;
   readonly random: Random;
-  /** How long a request waits for its outcome if it names no time. */
+  /** Timeout for requests that do not specify one. */
   readonly requestTimeoutMs: number;
   readonly bodies: BodyReader;
   readonly answers: Answers;
 }
 
-/** The parts of an object that serves all principals, and so has no access to keys of its own. */
+/** Dependencies of an object that serves all principals. Its `service` cannot access keys. */
 export type NodeWideParts = Omit<RouteParts, "service"> & { readonly service: NodeInfo };

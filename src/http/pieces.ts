@@ -1,5 +1,5 @@
-// Long answers that were made whole are given in pieces. So they count among what clients have not taken yet, and their
-// memory is freed if a client never takes them.
+// Streams large response bodies in chunks. This charges unread responses to the response memory
+// budget, and lets the node free them if the client never reads them.
 
 import { utf8Bytes } from "../base/bytes.ts";
 import { ANSWER_CHUNK_SIZE_BYTES } from "../base/limits.ts";
@@ -11,7 +11,7 @@ function* piecesOf(bytes: Uint8Array<ArrayBuffer>): Generator<Uint8Array<ArrayBu
   }
 }
 
-/** The same response; `room` ends with it. */
+/** Converts `response` to a chunked response that releases `room` when it ends. */
 export async function inPieces(response: Response, room: LongAnswer): Promise<Response> {
   if (response.body === null) {
     room.end();
@@ -29,9 +29,9 @@ function bodyInPieces(bytes: Uint8Array<ArrayBuffer>, room: LongAnswer): BodyIni
 }
 
 /**
- * Returns the body of a document whose parts are produced as the client reads: a compressed value
- * may expand a thousandfold. `heldBytes` is the size of what the parts are made from. `open` begins
- * a long answer.
+ * Returns a JSON body whose parts are generated as the client reads, because a compressed value may
+ * expand a thousandfold. `heldBytes` is the size of the data from which the parts are generated.
+ * `open` reserves response memory, and is called only if the body exceeds one chunk.
  */
 export function documentBody(
   parts: Iterator<string, void>,
@@ -39,7 +39,7 @@ export function documentBody(
   open: () => LongAnswer,
 ): BodyInit {
   let text = "";
-  /** Appends parts until a chunk is full. Returns whether the document is complete. */
+  /** Appends parts until a chunk is full. Returns whether the body is complete. */
   const fill = (): boolean => {
     while (text.length <= ANSWER_CHUNK_SIZE_BYTES) {
       const { done, value } = parts.next();

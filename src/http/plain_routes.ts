@@ -1,5 +1,5 @@
-// Routes that need no schema to be checked: the index, health, figures, the API's description, and the cluster as this
-// node sees it. Only /health/stoppable waits for other nodes.
+// Handlers for the status routes: index, health checks, metrics, API documentation, cluster view
+// and state hashes. Their requests are validated without a schema.
 
 import { wantsPage } from "./dashboard/routes.ts";
 import { failureResponse, RequestError } from "./problem.ts";
@@ -7,13 +7,15 @@ import { RequestHeaders, timeoutMsOf } from "./request_headers.ts";
 import { parseQuery } from "./request_key.ts";
 import type { Handler, Route, RouteHost } from "./route.ts";
 
-/** A million keys take a second or two, more while the node is busy. */
+/**
+ * Default timeout for state hashes. A million keys take one or two seconds, or longer under load.
+ */
 const HASH_TIMEOUT_MS = 30_000;
-/** The page consists of text and its own style. */
+/** CSP of the docs page, which contains only text and an inline style. */
 const DOCS_POLICY = "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; " +
   "form-action 'none'; frame-ancestors 'none'";
 
-/** A route without parameters. */
+/** Creates a handler for a route that takes no query parameters. */
 function bare(
   answer: (host: RouteHost, request: Request) => Response | Promise<Response>,
 ): Handler {
@@ -23,7 +25,9 @@ function bare(
   };
 }
 
-/** GET /: the page for browsers, a text for everybody else. */
+/**
+ * Handles `GET /`: serves the dashboard to browsers, and a plain-text route index to other clients.
+ */
 export const index = (routes: readonly Route[]): Handler =>
   bare(({ dashboard }, request) => {
     if (wantsPage(request)) return dashboard.page(request);
@@ -56,11 +60,11 @@ export const stoppable: Handler = bare(async ({ service }) => {
 
 export const cluster: Handler = bare(({ service }) => Response.json(service.cluster()));
 
-/** GET /metrics; `partitions=true`: each partition's figures, however many there are, `false`: never. */
+/** Handles `GET /metrics`. `partitions=true` or `false` forces per-partition metrics on or off. */
 export const metrics: Handler = async (_request, { service, watches }, { query }) => {
   const wish = parseQuery(query, ["partitions"]).get("partitions");
   if (wish !== undefined && wish !== "true" && wish !== "false") {
-    throw new RequestError("invalid-parameter", `partitions=${wish}: it takes true or false`);
+    throw new RequestError("invalid-parameter", `partitions=${wish}: must be true or false`);
   }
   service.meters.watchers = watches.count;
   const { metricsDocument } = await import("./metrics_document.ts");
@@ -86,7 +90,7 @@ export const docs: Handler = bare(async ({ description }) =>
   })
 );
 
-/** GET /cluster/hash. Rejects with RequestError. */
+/** Handles `GET /cluster/hash`. Rejects with `RequestError`. */
 export const hashes: Handler = async (request, { service }, { path, query }) => {
   const parameters = parseQuery(query, ["partition", "applied"]);
   const headers = new RequestHeaders(request.headers);
@@ -94,7 +98,7 @@ export const hashes: Handler = async (request, { service }, { path, query }) => 
   const partition = wholeNumber(parameters, "partition");
   const applied = wholeNumber(parameters, "applied");
   if (partition === undefined && applied !== undefined) {
-    throw new RequestError("invalid-parameter", "applied is an index of one partition: name it");
+    throw new RequestError("invalid-parameter", "applied requires the partition parameter");
   }
   const wanted = partition === undefined ? undefined : { partition, applied: applied ?? 0 };
   const answer = await service.stateHashes(wanted, { forward: "never", timeoutMs });
@@ -107,5 +111,5 @@ function wholeNumber(parameters: ReadonlyMap<string, string>, name: string): num
   if (text === undefined) return undefined;
   const value = /^\d{1,16}$/.test(text) ? Number(text) : NaN;
   if (Number.isSafeInteger(value)) return value;
-  throw new RequestError("invalid-parameter", `${name}=${text}: it takes a whole number`);
+  throw new RequestError("invalid-parameter", `${name}=${text}: must be a non-negative integer`);
 }

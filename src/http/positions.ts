@@ -1,30 +1,38 @@
-// Places in partitions' histories as opaque text: the cursors of watches, and those that scans give for a watch. Owns
-// the layout; a text that this code did not make is refused.
+// Codec for opaque cursors, which hold one history position per partition. Watches and scans use
+// it.
 //
-//   bytes, in base64url: tag u8 | for a scan: what scan/scan_request.ts puts here | count, then for each place
-//   by ascending partition: its distance to the one before (first: to 0) - 1 | zigzag of its revision's
-//   distance to the one before | sub-index + 1, or 0: the whole revision. Numbers are LEB128;
-//   indexes of a log are below 2^52.
+// A cursor is the base64url encoding of the following. Numbers are LEB128, and log indexes are
+// below 2^52.
+//
+//   tag         1 byte: watch or scan
+//   scan state  scans only; see `scan/scan_request.ts`
+//   count       number of positions, which follow in ascending partition order:
+//     partition   gap after the previous partition (for the first, its ID)
+//     revision    zigzag-encoded difference from the previous revision
+//     sub-index   sub-index + 1, or 0 if the entire revision was seen
 
 import type { PartitionId } from "../base/ids.ts";
 import { type WatchPosition, WHOLE_REVISION } from "../store/mod.ts";
 import { decodeBase64Url, encodeBase64Url } from "./base64url.ts";
 
-/** Everything up to and including `position` was seen of `partition`. */
+/** A partition's history has been seen up to and including `position`. */
 export interface PartitionPosition {
   readonly partition: PartitionId;
   readonly position: WatchPosition;
 }
 
 const WATCH_TAG = 1;
-/** 1024 partitions take 7 KiB, or 17 if their revisions differ much; the key in a scan's cursor takes 5.5 more. */
+/**
+ * Maximum cursor length. 1,024 partitions take 7 KiB, or 17 KiB if their revisions differ widely,
+ * and the key in a scan cursor adds up to 5.5 KiB.
+ */
 const CURSOR_LENGTH_MAX = 24 * 1024;
 
-/** Appends numbers and byte strings to a latin1 text. */
+/** Builds a cursor from integers and byte strings. */
 export class CursorWriter {
   #text = "";
 
-  /** A whole number from 0 to 2^53-1. */
+  /** Appends an integer from 0 to 2^53-1. */
   number(value: number): this {
     let rest = value;
     while (rest >= 0x80) {
@@ -35,7 +43,7 @@ export class CursorWriter {
     return this;
   }
 
-  /** Bytes, one character each, with their length. */
+  /** Appends a length-prefixed byte string with one character per byte. */
   bytes(text: string): this {
     this.number(text.length);
     this.#text += text;
@@ -64,7 +72,10 @@ export class CursorWriter {
 
 class Malformed extends Error {}
 
-/** Reads what {@linkcode CursorWriter} wrote. Its methods throw; use {@linkcode readCursor}. */
+/**
+ * Decodes the output of {@linkcode CursorWriter}. Its methods throw, so use it through {@linkcode
+ * readCursor}.
+ */
 class CursorReader {
   readonly #text: string;
   #offset = 0;
@@ -118,7 +129,9 @@ class CursorReader {
   }
 }
 
-/** The result of `read` for a cursor's text; undefined if the text is no cursor. */
+/**
+ * Decodes a cursor with `read`. Returns undefined if the cursor is malformed or has trailing bytes.
+ */
 export function readCursor<T>(text: string, read: (reader: CursorReader) => T): T | undefined {
   if (text.length > CURSOR_LENGTH_MAX) return undefined;
   const bytes = decodeBase64Url(text);
@@ -134,12 +147,12 @@ export function readCursor<T>(text: string, read: (reader: CursorReader) => T): 
   }
 }
 
-/** The cursor of a watch that has seen `positions`, which ascend by partition. */
+/** Encodes a watch cursor. `positions` must be in ascending partition order. */
 export function watchCursor(positions: readonly PartitionPosition[]): string {
   return new CursorWriter().number(WATCH_TAG).positions(positions).finish();
 }
 
-/** The places in a watch's cursor; undefined if the text is no cursor. */
+/** Decodes a watch cursor. Returns undefined if `text` is not a valid watch cursor. */
 export function readWatchCursor(text: string): readonly PartitionPosition[] | undefined {
   return readCursor(text, (reader) => {
     if (reader.number() !== WATCH_TAG) throw new Malformed();

@@ -1,5 +1,5 @@
-// Reads request bodies within a size and an idle time. A body that is too long is refused from its
-// Content-Length or at the limit plus one chunk; one that stalls is refused after the idle time.
+// Reads request bodies with a size limit and an idle timeout. An oversized body is rejected based
+// on its `Content-Length`, or otherwise at most one chunk past the limit.
 
 import { concatBytes, NO_BYTES } from "../base/bytes.ts";
 import { BODY_WHOLE_SIZE_BYTES_MAX } from "../base/limits.ts";
@@ -7,31 +7,31 @@ import type { Clock, TimerHandle } from "../platform/ports.ts";
 import { type StepClock, stepClockOf } from "../node/step_clock.ts";
 import { RequestError } from "./problem.ts";
 
-/** How much earlier than `idleMs` a check may come: checks are shared, four in an idle time. */
+/** Frequency of the shared timeout check. A stall is detected up to a quarter of `idleMs` late. */
 const CHECKS_PER_IDLE_TIME = 4;
 const CHECK_INTERVAL_MS_MIN = 10;
 
 function tooLarge(limitBytes: number): RequestError {
-  return new RequestError("value-too-large", `The body may have ${limitBytes} bytes at most`);
+  return new RequestError("value-too-large", `The body exceeds the limit of ${limitBytes} bytes`);
 }
 
 function stalled(idleMs: number): RequestError {
-  return new RequestError("body-timeout", `The body did not come within ${idleMs} ms`);
+  return new RequestError("body-timeout", `Timed out after waiting ${idleMs} ms for the body`);
 }
 
 function brokenOff(cause: unknown): RequestError {
   const words = cause instanceof Error ? cause.message : String(cause);
-  return new RequestError("body-incomplete", `The body broke off: ${words}`);
+  return new RequestError("body-incomplete", `The body is incomplete: ${words}`);
 }
 
-/** The callbacks of the reader of a body. One of them is called, once. */
+/** Callbacks for the result of reading a body. Exactly one of them is called, once. */
 export interface BodyReceiver {
   onBody(body: Uint8Array<ArrayBuffer>): void;
-  /** 413 beyond the limit, 408 when it stalled, 400 when the client went away. */
+  /** Reports 413 if the body is too large, 408 if it stalled, or 400 if the client disconnected. */
   onBodyFailure(error: RequestError): void;
 }
 
-/** A read that waits for bytes from the client. */
+/** A read that is waiting for bytes from the client. */
 interface PendingRead {
   readonly sinceMs: number;
   expire(): void;
@@ -41,18 +41,18 @@ export class BodyReader {
   readonly #clock: Clock;
   readonly #stepClock: StepClock;
   readonly #idleMs: number;
-  /** Oldest first; one timer watches all of them. */
+  /** Pending reads, oldest first. One timer serves all of them. */
   readonly #pending = new Set<PendingRead>();
   #timer: TimerHandle | undefined;
 
-  /** A body that stalls for `idleMs` is refused. */
+  /** Creates a reader that rejects a body after it has stalled for `idleMs`. */
   constructor(clock: Clock, idleMs: number) {
     this.#clock = clock;
     this.#stepClock = stepClockOf(clock);
     this.#idleMs = idleMs;
   }
 
-  /** The whole body. Rejects with the RequestError that {@linkcode BodyReader.receive} would report. */
+  /** Promise form of {@linkcode BodyReader.receive}. Rejects with `RequestError`. */
   read(
     request: Request,
     contentLength: string | null,
@@ -64,7 +64,9 @@ export class BodyReader {
     });
   }
 
-  /** Reads the whole body of at most `limitBytes`. `contentLength` is the header, null if there is none. */
+  /**
+   * Reads a complete body of at most `limitBytes`. `contentLength` is the header's value, if any.
+   */
   receive(
     request: Request,
     contentLength: string | null,
@@ -74,10 +76,12 @@ export class BodyReader {
     if (contentLength !== null) {
       const lengthBytes = Number(contentLength);
       if (lengthBytes > limitBytes) return receiver.onBodyFailure(tooLarge(limitBytes));
-      // Its length is known and allowed, so it can be read in one call: 3 us less than with a stream reader.
+      // A body of known, small length is read in one call, which is 3 µs faster than a stream
+      // reader.
       if (lengthBytes <= BODY_WHOLE_SIZE_BYTES_MAX) return this.#whole(request, receiver);
     }
-    // Even without a body, `request.body` costs a stream; a PUT with neither length nor body is rare.
+    // Accessing `request.body` creates a stream, but requests that get here without a body are
+    // rare.
     if (request.body === null) return receiver.onBody(NO_BYTES);
     this.#chunked(request.body, limitBytes).then(
       (body) => receiver.onBody(body),
@@ -105,7 +109,7 @@ export class BodyReader {
     });
   }
 
-  /** Rejects with nothing but RequestError. */
+  /** Reads a body chunk by chunk. Rejects only with `RequestError`. */
   async #chunked(
     body: ReadableStream<Uint8Array<ArrayBuffer>>,
     limitBytes: number,
@@ -126,7 +130,7 @@ export class BodyReader {
     }
   }
 
-  /** The next chunk; if none comes within the idle time, `abandon` is called. */
+  /** Reads the next chunk. Calls `abandon` and rejects if none arrives within the idle timeout. */
   #chunk(
     reader: ReadableStreamDefaultReader<Uint8Array<ArrayBuffer>>,
     abandon: () => void,

@@ -1,5 +1,6 @@
-// A request's headers: conditions, routing, deadlines, the form of the answer. Malformed ones are errors: a condition
-// that can't be read must never count as absent. RFC 9110.
+// Parses request headers (RFC 9110): conditions, routing, timeouts and content negotiation. A
+// malformed condition is an error, because ignoring it would turn a conditional write into an
+// unconditional one.
 
 import { REQUEST_TIMEOUT_MS_MAX } from "../base/limits.ts";
 import type { ForwardMode, RequestOptions } from "../node/service.ts";
@@ -8,10 +9,11 @@ import { RequestError } from "./problem.ts";
 import { isJson } from "./value_format.ts";
 
 /**
- * The headers that the API looks at, null where absent; repeated ones are joined by ", ".
+ * Lazy accessors for the headers that the API uses. Absent headers are null, and repeated headers
+ * are joined with ", ".
  *
- * Each is looked up when it is needed. To go through all of them sorts and copies them: no faster for the nine that a
- * put needs (0.5 us), slower for the five of a get, and 1 KB more garbage a request.
+ * Iterating over all headers would sort and copy them. That is no faster for the nine lookups of a
+ * put (0.5 µs), slower for the five of a get, and creates 1 KB more garbage per request.
  */
 export class RequestHeaders {
   readonly #headers: Pick<Headers, "get" | "has">;
@@ -19,8 +21,8 @@ export class RequestHeaders {
 
   constructor(headers: Pick<Headers, "get" | "has">) {
     this.#headers = headers;
-    // `has` makes Deno fetch them all into a list. Without it each `get` is a call out of JavaScript, and fails once
-    // the client has gone.
+    // Calling `has` makes Deno cache all headers in JavaScript. Otherwise each `get` is a native
+    // call, which fails after the client has disconnected.
     this.ifMatch = headers.has("if-match") ? headers.get("if-match") : null;
   }
 
@@ -69,29 +71,31 @@ export class RequestHeaders {
   }
 }
 
-/** A revision, and of the longer tags the form of the answer and the cluster that gave it (cluster_mark.ts). */
+/**
+ * Matches an ETag: a revision, optionally with a representation and a cluster ID suffix (see
+ * `cluster_mark.ts`).
+ */
 const ENTITY_TAG = /^"(0|[1-9]\d{0,15})(?:\.(?:json|zstd)(?:\.([0-9a-f]{8}))?)?"$/;
 
-/** One revision or `*`. Weak tags and lists are refused: they don't name one revision. Throws RequestError. */
+/** Parses `If-Match`, which must be `*` or one strong ETag. Throws `RequestError`. */
 function ifMatchCondition(header: string, cluster: string): Condition {
   const text = header.trim();
   if (text === "*") return { kind: "present" };
   const match = ENTITY_TAG.exec(text);
   const revision = match === null ? NaN : Number(match[1]);
   if (match?.[2] !== undefined && cluster !== "" && match[2] !== cluster) {
-    throw new RequestError("condition-failed", "The entity tag is another cluster's");
+    throw new RequestError("condition-failed", "The ETag was issued by another cluster");
   }
   if (Number.isSafeInteger(revision)) return { kind: "revision", revision };
-  let reason = "it takes * or one revision in double quotes, as ETag gives it";
-  if (text.startsWith("W/")) reason = "a weak entity tag never matches; send the ETag as it came";
+  let reason = "must be * or one revision in double quotes, as in the ETag header";
+  if (text.startsWith("W/")) reason = "a weak ETag never matches; send the ETag unchanged";
   else if (/^"[^"]*"\s*,/.test(text)) reason = "a list is not supported; send one revision";
   throw new RequestError("invalid-condition", `If-Match: ${header}: ${reason}`);
 }
 
 /**
- * The condition of a write. `absentAllowed`: it may ask that the key does not exist; `cluster` is this one's mark, empty if it is
- * not known yet.
- * Throws RequestError.
+ * Parses the condition of a write. `absentAllowed` permits `If-None-Match: *`. `cluster` is this
+ * cluster's ID suffix, or empty if it is not known yet. Throws `RequestError`.
  */
 export function writeCondition(
   headers: RequestHeaders,
@@ -103,22 +107,25 @@ export function writeCondition(
     return ifMatch === null ? undefined : ifMatchCondition(ifMatch, cluster);
   }
   if (ifMatch !== null) {
-    throw new RequestError("invalid-condition", "If-Match and If-None-Match exclude each other");
+    throw new RequestError(
+      "invalid-condition",
+      "If-Match and If-None-Match are mutually exclusive",
+    );
   }
   if (!absentAllowed) {
-    throw new RequestError("invalid-condition", "If-None-Match is possible with GET and PUT only");
+    throw new RequestError("invalid-condition", "If-None-Match is supported only with GET and PUT");
   }
   if (ifNoneMatch.trim() === "*") return { kind: "absent" };
   throw new RequestError(
     "invalid-condition",
-    `If-None-Match: ${ifNoneMatch}: a write takes * only`,
+    `If-None-Match: ${ifNoneMatch}: a write supports only *`,
   );
 }
 
 /**
- * How a read's conditions are met by a record's revision (0: there is no record): `send` it, say that it is
- * `unmodified` (304), or that the condition `failed` (412). `tag` is the answer's own, beside the bare revision. Throws
- * RequestError.
+ * Evaluates a read's conditions against `revision`, which is 0 if the key is absent. Returns
+ * `send`, `unmodified` (304) or `failed` (412). `tag` is the response's ETag, which matches in
+ * addition to the plain revision. Throws `RequestError`.
  */
 export function readCondition(
   headers: RequestHeaders,
@@ -127,7 +134,8 @@ export function readCondition(
   cluster: string,
 ): "send" | "unmodified" | "failed" {
   const { ifMatch, ifNoneMatch } = headers;
-  // A malformed header is refused, even if the other condition fails.
+  // Parse both headers first, so that a malformed one is rejected even if the other condition
+  // fails.
   const matches = ifNoneMatch !== null && matchesEntityTag(ifNoneMatch, revision, tag);
   if (ifMatch !== null) {
     const condition = ifMatchCondition(ifMatch, cluster);
@@ -137,7 +145,7 @@ export function readCondition(
   return matches && revision !== 0 ? "unmodified" : "send";
 }
 
-/** Weak comparison with `*` or a list, as If-None-Match of a read wants it. Throws RequestError. */
+/** Evaluates a read's `If-None-Match` using weak comparison. Throws `RequestError`. */
 function matchesEntityTag(header: string, revision: number, own: string): boolean {
   if (header.trim() === "*") return true;
   const tag = `"${revision}"`;
@@ -145,7 +153,7 @@ function matchesEntityTag(header: string, revision: number, own: string): boolea
   if (tags === undefined) {
     throw new RequestError(
       "invalid-condition",
-      `If-None-Match: ${header}: it takes * or entity tags in double quotes`,
+      `If-None-Match: ${header}: must be * or ETags in double quotes`,
     );
   }
   return tags.map((one) => one.replace("W/", "")).some((one) => one === tag || one === own);
@@ -153,38 +161,41 @@ function matchesEntityTag(header: string, revision: number, own: string): boolea
 
 const TAG = /(?:W\/)?"[\x21\x23-\x7e\x80-\xff]*"/g;
 
-/** The tags of a list, which may hold commas and empty elements (RFC 9110 §5.6.1, §8.8.3); undefined if it is none. */
+/**
+ * Parses a list of ETags, or returns undefined if it is malformed. Tags may contain commas, and the
+ * list may have empty elements (RFC 9110 §5.6.1, §8.8.3).
+ */
 function entityTags(header: string): readonly string[] | undefined {
   const tags = header.match(TAG);
-  // There must be a comma between two tags. A line feed, which no header holds, takes the place of each tag.
+  // Check the separators by replacing each tag with a line feed, which cannot occur in a header.
   const rest = header.replace(TAG, "\n").replace(/[ \t]/g, "");
   return tags !== null && /^,*\n(?:,+\n)*,*$/.test(rest) ? tags : undefined;
 }
 
-/** How the client wants to be routed. Throws RequestError. */
+/** Parses `Pontoon-Forward`. Throws `RequestError`. */
 export function forwardMode(header: string | null): ForwardMode {
   if (header === null) return "forward";
   if (header === "never" || header === "redirect") return header;
   throw new RequestError(
     "invalid-header",
-    `Pontoon-Forward: ${header}: it takes "never" or "redirect"`,
+    `Pontoon-Forward: ${header}: must be "never" or "redirect"`,
   );
 }
 
-/** How long the client waits, in milliseconds. Throws RequestError. */
+/** Parses `Pontoon-Timeout-Ms`. Throws `RequestError`. */
 export function timeoutMsOf(header: string | null, defaultMs: number): number {
   if (header === null) return defaultMs;
   const timeoutMs = /^\d{1,6}$/.test(header) ? Number(header) : 0;
   if (timeoutMs < 1 || timeoutMs > REQUEST_TIMEOUT_MS_MAX) {
     throw new RequestError(
       "invalid-header",
-      `Pontoon-Timeout-Ms: ${header}: it takes 1 to ${REQUEST_TIMEOUT_MS_MAX}`,
+      `Pontoon-Timeout-Ms: ${header}: must be 1 to ${REQUEST_TIMEOUT_MS_MAX}`,
     );
   }
   return timeoutMs;
 }
 
-/** Both together. Throws RequestError. */
+/** Parses the forwarding mode and the timeout. Throws `RequestError`. */
 export function requestOptionsOf(headers: RequestHeaders, defaultMs: number): RequestOptions {
   return {
     forward: forwardMode(headers.forward),
@@ -192,19 +203,19 @@ export function requestOptionsOf(headers: RequestHeaders, defaultMs: number): Re
   };
 }
 
-/** Refuses a coded body: values are stored as they come. Throws RequestError. */
+/** Rejects a `Content-Encoding`, because values are stored as received. Throws `RequestError`. */
 export function requireUncoded(headers: RequestHeaders): void {
   const { contentEncoding } = headers;
   if (contentEncoding === null || /^ *identity *$/i.test(contentEncoding)) return;
   throw new RequestError(
     "unsupported-media-type",
-    `Content-Encoding: ${contentEncoding}: bodies are taken as they come, uncoded`,
+    `Content-Encoding: ${contentEncoding}: not supported; send the body unencoded`,
   );
 }
 
 /**
- * Refuses a body that does not say it is JSON. That keeps pages of other origins out: a browser asks before
- * it sends such a request, and is never allowed to. Throws RequestError.
+ * Requires a JSON content type. This prevents CSRF: a browser sends such a cross-origin request
+ * only after a successful CORS preflight. Throws `RequestError`.
  */
 export function requireJson(headers: RequestHeaders): void {
   if (headers.contentType === null || !isJson(headers.contentType)) {
@@ -214,8 +225,8 @@ export function requireJson(headers: RequestHeaders): void {
 }
 
 /**
- * Whether an Accept header prefers the bare bytes (`application/octet-stream`) to JSON, which is the
- * default if both have the same weight (RFC 9110 §12.5.1). A header that can't be read is ignored.
+ * Reports whether an `Accept` header prefers raw bytes (`application/octet-stream`) to JSON. JSON
+ * wins a tie (RFC 9110 §12.5.1), and malformed elements are ignored.
  */
 export function prefersBytes(accept: string | null): boolean {
   if (accept === null || accept === "*/*" || !/octet-stream/i.test(accept)) return false;
@@ -233,14 +244,14 @@ export function prefersBytes(accept: string | null): boolean {
     else if (range === "application/*") anyApplication = quality;
     else if (range === "*/*") any = quality;
   }
-  // A type named in full counts before wildcards.
+  // More specific media ranges take precedence.
   const other = anyApplication >= 0 ? anyApplication : any;
   if (json >= 0) return bytes > json;
-  // A client that names the bytes, but not JSON, wants bytes, even if a wildcard has the same weight.
+  // A client that lists bytes but not JSON gets bytes, even if a wildcard has the same weight.
   return bytes > 0 && bytes >= other;
 }
 
-/** Whether an Accept-Encoding header names zstd (RFC 8878), and not with a weight of 0. */
+/** Reports whether an `Accept-Encoding` header lists zstd (RFC 8878) with a non-zero weight. */
 export function acceptsZstd(acceptEncoding: string | null): boolean {
   if (acceptEncoding === null || !/zstd/i.test(acceptEncoding)) return false;
   return acceptEncoding.toLowerCase().split(",").some((part) => {

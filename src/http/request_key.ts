@@ -1,4 +1,5 @@
-// The key in a request's raw URL. Decodes strictly: an invalid escape is an error, never another key.
+// Parses keys and query parameters from a raw request URL. Decoding is strict: an invalid escape is
+// an error and never yields a different key.
 
 import { isUtf8, latin1FromBytes, utf8TextOrUndefined } from "../base/bytes.ts";
 import type { PartitionId } from "../base/ids.ts";
@@ -6,13 +7,13 @@ import { KEY_SIZE_BYTES_MAX } from "../base/limits.ts";
 import { decodeBase64Url } from "./base64url.ts";
 import { RequestError } from "./problem.ts";
 
-/** Characters that stand for themselves in a path segment (RFC 3986 §3.3). */
+/** Characters that need no decoding in a path segment (RFC 3986 §3.3). */
 const PLAIN_SEGMENT = /^[A-Za-z0-9\-._~!$&'()*+,;=:@]+$/;
-/** Characters that stand for themselves in a parameter's value. */
+/** Characters that need no decoding in a query value. */
 const PLAIN_VALUE = /^[A-Za-z0-9\-._~!$'()*,;=:@/?]*$/;
 const PERCENT = 0x25;
 
-/** Path and query of a request's URL as it came, without decoding. `query` has no "?". */
+/** Splits a URL into its undecoded path and query. `query` excludes the "?". */
 export function splitUrl(url: string): { path: string; query: string } {
   const start = url.indexOf("/", url.indexOf("//") + 2);
   if (start < 0) return { path: "/", query: "" };
@@ -22,10 +23,10 @@ export function splitUrl(url: string): { path: string; query: string } {
     : { path: url.slice(start, mark), query: url.slice(mark + 1) };
 }
 
-/** How a path names a partition: in this form of its number only. */
+/** Matches the partition ID in a path. Only the canonical decimal form is accepted. */
 export const PARTITION_PATH = /^\/cluster\/partitions\/(0|[1-9]\d{0,3})(?=\/)/;
 
-/** The partition that a path names, if it does. */
+/** Returns the partition ID in `path`, if there is one. */
 export function partitionIn(path: string): PartitionId | undefined {
   const found = PARTITION_PATH.exec(path);
   return found === null ? undefined : Number(found[1]);
@@ -38,7 +39,7 @@ function hexDigit(code: number): number {
   return -1;
 }
 
-/** Percent-decodes to bytes; undefined if an escape is malformed or a character is not ASCII. */
+/** Percent-decodes to bytes. Returns undefined for a malformed escape or a non-ASCII character. */
 function percentDecode(text: string): Uint8Array | undefined {
   const bytes = new Uint8Array(text.length);
   let length = 0;
@@ -58,32 +59,35 @@ function percentDecode(text: string): Uint8Array | undefined {
   return bytes.subarray(0, length);
 }
 
-/** Neither empty nor too long. Throws RequestError. */
+/** Returns `key` if it is neither empty nor too long. Throws `RequestError` otherwise. */
 export function checkedLength(key: string): string {
   if (key.length === 0) throw new RequestError("invalid-key", "The key is empty");
   if (key.length > KEY_SIZE_BYTES_MAX) {
     throw new RequestError(
       "key-too-long",
-      `The key has ${key.length} bytes; ${KEY_SIZE_BYTES_MAX} are allowed`,
+      `The key has ${key.length} bytes; the limit is ${KEY_SIZE_BYTES_MAX}`,
     );
   }
   return key;
 }
 
-/** A segment that clients and proxies remove from a path, escaped or not (RFC 3986 §6.2.2), or merge. */
+/**
+ * Matches empty and dot segments, which clients and proxies merge or remove even when they are
+ * escaped (RFC 3986 §6.2.2).
+ */
 const UNSTABLE_SEGMENT = /^(?:\.|%2e){0,2}$/i;
 
 /**
- * The key (one character per byte) in `/key/SEGMENT`. Slashes need no escape, unless a proxy on the way changes them.
- * Throws RequestError.
+ * Decodes the key in `/key/SEGMENT` to one character per byte. Slashes need escaping only where a
+ * proxy could normalize them. Throws `RequestError`.
  */
 export function keyFromSegment(segment: string): string {
   const key = PLAIN_SEGMENT.test(segment) ? segment : decodedSegment(segment);
   if (key === "." || key === "..") {
-    // Clients and proxies remove such segments from a path, escaped or not (RFC 3986 §6.2.2).
+    // Clients and proxies remove dot segments from a path, escaped or not (RFC 3986 §6.2.2).
     throw new RequestError(
       "invalid-key",
-      `The key "${key}" can't stand in a path; use /key?key64=BASE64URL`,
+      `The key "${key}" cannot be used in a path; use /key?key64=BASE64URL`,
     );
   }
   return checkedLength(key);
@@ -93,12 +97,15 @@ function decodedSegment(segment: string): string {
   if (segment.includes("/") && segment.split("/").some((part) => UNSTABLE_SEGMENT.test(part))) {
     throw new RequestError(
       "invalid-key",
-      "A slash at an end of a key, beside another or beside dots must be written as %2F",
+      "A slash must be written as %2F at either end of a key, next to another slash, or next to a dot segment",
     );
   }
-  // A text that can't decode to an allowed length is refused before it is decoded.
+  // Reject a segment without decoding it if even the shortest decoding would be too long.
   if (segment.length > KEY_SIZE_BYTES_MAX * 3) {
-    throw new RequestError("key-too-long", `A key has ${KEY_SIZE_BYTES_MAX} bytes at most`);
+    throw new RequestError(
+      "key-too-long",
+      `The key exceeds the limit of ${KEY_SIZE_BYTES_MAX} bytes`,
+    );
   }
   const bytes = percentDecode(segment);
   if (bytes === undefined) {
@@ -116,7 +123,7 @@ function decodedSegment(segment: string): string {
   return latin1FromBytes(bytes);
 }
 
-/** The key in `key64=…`: base64url without padding. Throws RequestError. */
+/** Decodes a `key64` value, which is base64url without padding. Throws `RequestError`. */
 export function keyFromBase64Url(text: string): string {
   const key = decodeBase64Url(text);
   if (key === undefined) {
@@ -125,15 +132,15 @@ export function keyFromBase64Url(text: string): string {
   return checkedLength(key);
 }
 
-/** A form-encoded value; undefined if it is malformed or not UTF-8. */
+/** Decodes a form-encoded value. Returns undefined if it is malformed or not UTF-8. */
 function decodedValue(raw: string): string | undefined {
   const bytes = percentDecode(raw.replaceAll("+", "%20"));
   return bytes === undefined ? undefined : utf8TextOrUndefined(bytes);
 }
 
 /**
- * Query parameters: each at most once, and only those in `allowed`. Values are form-encoded, "+" is a
- * space. Throws RequestError.
+ * Parses a form-encoded query, in which "+" is a space. Throws `RequestError` for a parameter that
+ * is repeated or not in `allowed`.
  */
 export function parseQuery(query: string, allowed: readonly string[]): Map<string, string> {
   const parameters = new Map<string, string>();
@@ -143,7 +150,9 @@ export function parseQuery(query: string, allowed: readonly string[]): Map<strin
     const name = equals < 0 ? part : part.slice(0, equals);
     const raw = equals < 0 ? "" : part.slice(equals + 1);
     if (!allowed.includes(name)) {
-      const known = allowed.length === 0 ? "there are none here" : `known: ${allowed.join(", ")}`;
+      const known = allowed.length === 0
+        ? "this route takes no parameters"
+        : `known: ${allowed.join(", ")}`;
       throw new RequestError("invalid-parameter", `Unknown parameter "${name}"; ${known}`);
     }
     if (parameters.has(name)) {
@@ -161,13 +170,13 @@ export function parseQuery(query: string, allowed: readonly string[]): Map<strin
   return parameters;
 }
 
-/** A parameter without a value, or true or false. Throws RequestError. */
+/** Parses a boolean parameter. A parameter without a value is true. Throws `RequestError`. */
 export function flagOf(parameters: ReadonlyMap<string, string>, name: string): boolean {
   const text = parameters.get(name);
   if (text === undefined || text === "false") return false;
   if (text === "" || text === "true") return true;
   throw new RequestError(
     "invalid-parameter",
-    `${name}=${text}: it takes no value, or true or false`,
+    `${name}=${text}: must be true, false or empty`,
   );
 }

@@ -1,5 +1,7 @@
-// A request as its handler is told of it, and the client that waits for the answer. The client is looked at only where
-// work goes on for longer: asking the server about it costs more than a short answer.
+// Per-request context for route handlers, which also represents the requesting client.
+//
+// The client's address and abort signal are fetched lazily, because getting them from the HTTP
+// server costs more than serving a short request.
 
 import type { Client } from "../node/answers.ts";
 import type { RequestEnvironment } from "./access/mod.ts";
@@ -43,7 +45,10 @@ export class RequestTarget implements RouteTarget, Client {
     return this.#request.signal;
   }
 
-  /** The first look is spared: most answers are done before a second one. */
+  /**
+   * Whether the client has disconnected. The first check always returns false, which avoids
+   * creating the abort signal for the many requests that finish before a second check.
+   */
   get hasGone(): boolean {
     if (this.#wasAsked) return this.signal.aborted;
     this.#wasAsked = true;

@@ -1,4 +1,4 @@
-// What a row of the table of routes (routes.ts) says, and what a handler is given.
+// Types for the entries of the route table (`routes.ts`) and for their handlers.
 
 import type { Operation } from "../node/meters.ts";
 import type { KvConnectRoutes } from "../kv_connect/mod.ts";
@@ -11,7 +11,7 @@ import type { RouteParts } from "./parts.ts";
 import type { RouteTarget } from "./route_target.ts";
 import type { WatchRoute } from "./watch/watch_route.ts";
 
-/** The path of a key. What belongs to one, as its time to live, has a path that begins so. */
+/** Path template of a key, and the prefix of its subresources such as `/ttl`. */
 export const KEY_PATH = "/key/{key}";
 
 /**
@@ -23,19 +23,19 @@ export interface RouteHost extends RouteParts {
   readonly watches: WatchRoute;
   readonly backups: BackupRoutes;
   readonly dashboard: DashboardRoutes;
-  /** Of Deno KV. */
+  /** Deno KV Connect frontend. */
   readonly databases: KvConnectRoutes;
   readonly description: ApiDescription;
 }
 
 export interface ApiDescription {
-  /** The OpenAPI document. */
+  /** Returns the OpenAPI document. */
   json(): Promise<string>;
-  /** The same as a page. */
+  /** Returns the OpenAPI document rendered as HTML. */
   page(): Promise<string>;
 }
 
-/** May throw or reject; a RequestError becomes its problem document. */
+/** Handles a request. It may throw or reject: a `RequestError` becomes a problem response. */
 export type Handler = (
   request: Request,
   host: RouteHost,
@@ -43,8 +43,14 @@ export type Handler = (
 ) => Response | Promise<Response>;
 
 /**
- * Where a request names the keys that it touches: the path or `key64`; bounds in the query; all of a partition; a
- * database of Deno KV; operations in the document; the `name` there of a lock, an election or a rate limit.
+ * Where a request specifies the keys that it accesses:
+ *
+ * - `path`: in the path or in `key64`.
+ * - `range`: as bounds in the query.
+ * - `partition`: nowhere, because it accesses all keys of a partition.
+ * - `database`: as a Deno KV database in the path.
+ * - `operations`: in the operations of the JSON body.
+ * - `lock`, `election`, `rate`: as the `name` field of the JSON body.
  */
 export type KeySource =
   | "path"
@@ -58,46 +64,60 @@ export type KeySource =
 
 interface Row {
   readonly method: "GET" | "HEAD" | "PUT" | "POST" | "DELETE";
-  /** Literal but for `{partition}`, `{database}` and `{key}`. `/key/{key}…` is served as `/key…?key64=`, too. */
+  /**
+   * Path template with the placeholders `{partition}`, `{database}` and `{key}`. `/key/{key}…` is
+   * also served as `/key…?key64=`.
+   */
   readonly path: string;
-  /** What it does, in one line: for the index, the manual and /openapi.json. */
+  /** One-line summary for the route index, the API reference and `/openapi.json`. */
   readonly text: string;
-  /** Parameters, or members of the body, for the index. */
+  /** Summary of the parameters or body, for the route index. */
   readonly takes?: string;
   /**
-   * What a token must allow. "both": read and write. "document": what the document asks for; a `handle` of its own has to
-   * check `principal`.
+   * Required role. "both" means read and write. "document" means that the roles depend on the body,
+   * in which case a custom `handle` must check `principal` itself.
    */
   readonly role: "open" | Role | "both" | "document";
-  /** Where the keys are named that the request touches: tokens may be held to prefixes. Absent: it touches none. */
+  /**
+   * Source of the keys that are checked against a token's prefixes. Absent if the route uses no
+   * keys.
+   */
   readonly keys?: KeySource;
-  /** The answer goes on as long as the client reads. */
+  /** Whether the response may be a stream of unbounded duration. */
   readonly streams?: true;
-  /** Its body holds calls, each of which is admitted by itself: by its role, its keys and the token's rate. */
+  /** Whether the body carries calls, each of which is authorized and rate-limited individually. */
   readonly carries?: true;
-  /** There is no HEAD beside this GET: it would cost as much. */
+  /** Whether HEAD is unsupported for this GET route, because it would be equally expensive. */
   readonly withoutHead?: true;
-  /** It may be called by any Host: probes and scrapers use a pod's or a container's name. Shows no key and no value. */
+  /**
+   * Whether any `Host` is accepted, for probes and scrapers that use a pod or container name. Such
+   * a route must not reveal keys or values.
+   */
   readonly anyHost?: true;
-  /** The timed operation that it counts as. */
+  /** Operation label for the request metrics. */
   readonly counts?: Operation;
-  /** For a part of a key, as `/ttl`: no other method takes the path for that of a key which ends so. */
+  /**
+   * Whether this subresource's suffix, such as `/ttl`, is reserved: other methods do not treat it
+   * as the end of a key.
+   */
   readonly reserved?: true;
-  /** What is said to who uses another method. */
+  /** Hint appended to the 405 response for other methods. */
   readonly hint?: string;
 }
 
-/** A route that reads its own request. */
+/** A route whose handler parses the request itself. */
 interface PlainRoute extends Row {
   readonly handle: Handler;
-  /** Request and answers for /openapi.json; loaded on first use. */
+  /** Loads the route's OpenAPI description on first use. */
   readonly description?: () => Promise<RouteDescription>;
 }
 
-/** A POST of a JSON document that a schema checks; loaded on first use. */
+/** A POST route whose JSON body is validated by a schema. The handler is loaded on first use. */
 export interface DocumentRoute extends Row {
   readonly method: "POST";
-  /** Absent: room for names and numbers. */
+  /**
+   * Body size limit. Defaults to `ADMIN_BODY_SIZE_BYTES_MAX`, which suffices for names and numbers.
+   */
   readonly bodySizeBytesMax?: number | undefined;
   readonly document: () => Promise<(host: RouteHost) => SchemaRoute>;
 }

@@ -1,25 +1,30 @@
-// What a handler is told of a request beside the request itself. Types only.
+// Types for the per-request context that handlers receive with the `Request`.
 
 import type { Client } from "../node/answers.ts";
 import type { Principal, Role } from "../auth/mod.ts";
 
-/** Admits the calls that one request carries, by its token as it is then. */
+/**
+ * Admission control for the calls in a `POST /calls` request, based on the token's current rights.
+ */
 export interface CallGate {
-  /** Whether the token allows this, and nothing else has to be counted or told. */
+  /**
+   * Reports whether a call may take the fast path: the token allows it and has no limits to
+   * enforce.
+   */
   isFree(role: Role, key: string): boolean;
-  /** Counts a malformed call against the token's rate. Returns the 429 if that is used up. */
+  /** Charges a malformed call to the token's rate limit. Returns a 429 if the limit is exceeded. */
   countMalformed(): Response | undefined;
-  /** Answers a call as a request of its own. */
+  /** Dispatches a call as a separate request, with all access checks. */
   ask(request: Request): Response | Promise<Response>;
 }
 
 export interface RouteTarget {
-  /** As they came, undecoded; the query without its "?". */
+  /** Undecoded path and query. The query excludes the "?". */
   readonly path: string;
   readonly query: string;
-  /** The token's holder, if the node asks for tokens and the route needs one. */
+  /** The authenticated principal. Absent if authentication is disabled or the route is open. */
   readonly principal?: Principal;
-  /** For a route that `carries` calls. */
+  /** Set only for a route that `carries` calls. */
   readonly gate?: CallGate;
   readonly client: Client;
 }

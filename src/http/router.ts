@@ -43,7 +43,9 @@ function getPath({ method, url }: Pick<Request, "method" | "url">): string {
   return method === "POST" ? path.replace(/^\/key\/\/?(?=\w+$)/, "/key/-/") : path;
 }
 
-/** Creates a Hono app that serves `routes` and answers all other requests with a problem document. */
+/**
+ * Creates a Hono app that serves `routes` and returns a problem response for all other requests.
+ */
 export function createRouter({ routes, createHandler, access, log }: RouterOptions): App {
   const app: App = new Hono({ getPath });
   const routesByHandler = new Map<unknown, Route>();
@@ -60,10 +62,10 @@ export function createRouter({ routes, createHandler, access, log }: RouterOptio
     const allowed = METHODS.filter((other) => matchRoute(other, url) !== undefined);
     if (allowed.length === 0) {
       const shown = splitUrl(url).path.slice(0, PATH_SHOWN);
-      return problem("no-such-route", `There is nothing at ${shown}; see /`);
+      return problem("no-such-route", `No route matches ${shown}; GET / lists the routes`);
     }
     const hint = matchRoute(allowed[0], url)?.hint;
-    const detail = `${method} is not possible here${hint === undefined ? "" : `; ${hint}`}`;
+    const detail = `${method} is not allowed on this path${hint === undefined ? "" : `; ${hint}`}`;
     return problem("method-not-allowed", detail, { headers: { allow: allowed.join(", ") } });
   };
   const guard = (route: Route | undefined, next: RequestHandler): RequestHandler =>

@@ -1,15 +1,17 @@
-// How fresh a read must be, from its query: linearizable, or from any replica that is fresh enough.
+// Parses the consistency level of a read: linearizable, or stale within optional bounds.
 
 import { STALENESS_MS_MAX } from "../base/limits.ts";
 import type { StaleBounds, Staleness } from "../node/service.ts";
 import { RequestError } from "./problem.ts";
 
-/** `undefined`: linearizable. */
+/** Bounds of a stale read, or undefined for a linearizable read. */
 export type Consistency = StaleBounds | undefined;
 
 const NO_BOUNDS: StaleBounds = {};
 
-/** From `consistency` and `maxStaleness`, and the header `Pontoon-Min-Applied`. Throws RequestError. */
+/**
+ * Parses `consistency`, `maxStaleness` and the `Pontoon-Min-Applied` header. Throws `RequestError`.
+ */
 export function consistencyOf(
   parameters: ReadonlyMap<string, string>,
   minAppliedHeader: string | null = null,
@@ -19,13 +21,13 @@ export function consistencyOf(
   if (consistency !== undefined && consistency !== "linearizable" && consistency !== "stale") {
     throw new RequestError(
       "invalid-parameter",
-      `consistency=${consistency}: it takes "linearizable" or "stale"`,
+      `consistency=${consistency}: must be "linearizable" or "stale"`,
     );
   }
   const minApplied = minAppliedHeader === null ? undefined : indexOf(minAppliedHeader);
   if (consistency !== "stale") {
     if (maxStaleness === undefined) return undefined;
-    throw new RequestError("invalid-parameter", "maxStaleness belongs to consistency=stale");
+    throw new RequestError("invalid-parameter", "maxStaleness requires consistency=stale");
   }
   if (maxStaleness === undefined && minApplied === undefined) return NO_BOUNDS;
   return {
@@ -34,7 +36,7 @@ export function consistencyOf(
   };
 }
 
-/** The header with the age of a stale read's answer, if it is known; 0 if the leader answered. */
+/** Adds `Pontoon-Staleness-Ms` if the staleness is known. It is 0 if the read was linearizable. */
 export function appendStaleness(headers: Headers, stale: Staleness | undefined): void {
   const ageMs = stale === undefined ? 0 : stale.ageMs;
   if (ageMs !== undefined) headers.append("pontoon-staleness-ms", String(Math.ceil(ageMs)));
@@ -45,7 +47,7 @@ function millisecondsOf(text: string): number {
   if (ms > STALENESS_MS_MAX) {
     throw new RequestError(
       "invalid-parameter",
-      `maxStaleness=${text}: it takes whole milliseconds from 0 to ${STALENESS_MS_MAX}`,
+      `maxStaleness=${text}: must be an integer from 0 to ${STALENESS_MS_MAX} (milliseconds)`,
     );
   }
   return ms;
@@ -56,7 +58,7 @@ function indexOf(text: string): number {
   if (!Number.isSafeInteger(index)) {
     throw new RequestError(
       "invalid-header",
-      `Pontoon-Min-Applied: ${text}: it takes a log index, as Pontoon-Applied gives it`,
+      `Pontoon-Min-Applied: ${text}: must be a log index, as in Pontoon-Applied`,
     );
   }
   return index;

@@ -1,13 +1,16 @@
-// Headers that change the meaning of a write, and that this API does not support. To ignore them could lose data, so
-// each is refused by name. RFC 9110 §14.5, §13.1.4; RFC 9112 §6.1.
+// Rejects unsupported headers that would change the meaning of a write, because ignoring them could
+// lose data. See RFC 9110 §14.5 and §13.1.4, and RFC 9112 §6.1.
 
 import { RequestError } from "./problem.ts";
 
-/** They ask a server to treat the request as one of another method. */
+/** Headers that ask the server to treat the request as having another method. */
 const METHOD_OVERRIDES = ["x-http-method-override", "x-http-method", "x-method-override"];
 const CONDITIONS = ["if-match", "if-none-match"];
 
-/** Refuses a write with such headers. `contentLength` is that header. Throws RequestError. */
+/**
+ * Throws `RequestError` if a write has an unsupported header. `contentLength` is the value of
+ * `Content-Length`, if any.
+ */
 export function refuseUnmet(
   headers: Headers,
   method: string,
@@ -18,7 +21,7 @@ export function refuseUnmet(
       "invalid-header",
       `Content-Range: ${
         headers.get("content-range")
-      }: a value is replaced as a whole; send all of it`,
+      }: partial writes are not supported; send the complete value`,
     );
   }
   if (headers.has("if-unmodified-since")) {
@@ -32,7 +35,7 @@ export function refuseUnmet(
     if (wanted.trim().toUpperCase() === method) continue;
     throw new RequestError(
       "invalid-header",
-      `${name}: ${wanted}: send the request itself as ${wanted}`,
+      `${name}: ${wanted}: method overrides are not supported; send the request as ${wanted}`,
     );
   }
   // A body with a Content-Length has no transfer coding.
@@ -41,17 +44,20 @@ export function refuseUnmet(
   if (coding === null || coding.trim().toLowerCase() === "chunked") return;
   throw new RequestError(
     "unsupported-media-type",
-    `Transfer-Encoding: ${coding}: bodies are taken as they come, uncoded`,
+    `Transfer-Encoding: ${coding}: not supported; send the body unencoded`,
   );
 }
 
-/** Refuses condition headers on routes whose conditions are in the document, or that have none. Throws RequestError. */
+/**
+ * Throws `RequestError` for conditional headers, on routes that take conditions in the body or not
+ * at all.
+ */
 export function refuseConditions(headers: Headers): void {
   for (const name of CONDITIONS) {
     if (!headers.has(name)) continue;
     throw new RequestError(
       "invalid-condition",
-      `${name}: it has no effect here; a transaction has its conditions in "if", a batch in "ifRevision"`,
+      `${name}: not supported on this route; use "if" in a transaction or "ifRevision" in a batch`,
     );
   }
 }

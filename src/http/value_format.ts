@@ -1,5 +1,5 @@
-// The content types that values are stored with, and their form in JSON answers: JSON values as they came, text as a
-// string, everything else as base64. A value's bytes are never changed.
+// Chooses the content type of stored values and serializes records as JSON: JSON values verbatim,
+// text as a string, and anything else as base64. A value's bytes are never changed.
 
 import { bytesFromLatin1, isAscii, isUtf8, utf8TextOrUndefined } from "../base/bytes.ts";
 import { BYTES_TYPE, TEXT_TYPE } from "../base/content_type.ts";
@@ -11,10 +11,10 @@ import { checkJson } from "./json/document.ts";
 import { RequestError } from "./problem.ts";
 
 export { BYTES_TYPE, TEXT_TYPE };
-/** The type that curl sends by default: counts as unspecified. */
+/** curl's default content type, which is treated as unspecified. */
 const CURL_DEFAULT_TYPE = "application/x-www-form-urlencoded";
 
-/** `type/subtype`, and parameters that a header can carry (RFC 9110 §8.3.1). */
+/** Matches `type/subtype` with optional printable parameters (RFC 9110 §8.3.1). */
 const MEDIA_TYPE = /^[\w!#$%&'*+.^`|~-]+\/[\w!#$%&'*+.^`|~-]+ *(?:;[\x20-\x7e]*)?$/;
 const JSON_MEDIA_TYPE = /^application\/(?:json|[\w!#$&^.+-]+\+json) *(?:;|$)/i;
 
@@ -22,14 +22,14 @@ function isText(contentType: string): boolean {
   return contentType === TEXT_TYPE || /^text\//i.test(contentType);
 }
 
-/** `application/json`, or a type built on it. */
+/** Reports whether a content type is `application/json` or has the `+json` suffix. */
 export function isJson(contentType: string): boolean {
   return contentType === "application/json" || JSON_MEDIA_TYPE.test(contentType);
 }
 
 /**
- * The content type that a value is stored with. Throws RequestError if it says JSON and the value is none, unless the
- * caller has checked that: `isChecked`.
+ * Returns the content type to store with a value. Throws `RequestError` if the type is malformed,
+ * or if it is a JSON type and the value is not JSON. `isChecked` skips the JSON validation.
  */
 export function storedContentType(
   header: string | null,
@@ -43,31 +43,33 @@ export function storedContentType(
   if (header.length > CONTENT_TYPE_SIZE_BYTES_MAX || !MEDIA_TYPE.test(header)) {
     throw new RequestError(
       "invalid-header",
-      `Content-Type takes type/subtype, with parameters ${CONTENT_TYPE_SIZE_BYTES_MAX} characters at most`,
+      `Content-Type must be type/subtype, and at most ${CONTENT_TYPE_SIZE_BYTES_MAX} characters including parameters`,
     );
   }
   if (!isChecked && isJson(header)) checkJson(value);
   return header;
 }
 
-/** A latin1 string of bytes as text; undefined if they are not UTF-8. */
+/** Decodes a byte string as UTF-8. Returns undefined if it is invalid. */
 function textOf(latin1: string): string | undefined {
   return isAscii(latin1) ? latin1 : utf8TextOrUndefined(bytesFromLatin1(latin1));
 }
 
-/** A key for people to read, in error messages. */
+/** Formats a key for an error message. */
 export function keyText(key: string): string {
   const text = textOf(key);
   return text === undefined ? `base64url ${encodeBase64Url(key)}` : JSON.stringify(text);
 }
 
-/** `"key":…` or, for keys that are not UTF-8, `"key64":…`. */
+/** Serializes a key as `"key":…`, or as `"key64":…` if it is not UTF-8. */
 export function keyMember(key: string): string {
   const text = textOf(key);
   return text === undefined ? `"key64":"${encodeBase64Url(key)}"` : `"key":${JSON.stringify(text)}`;
 }
 
-/** `"value":…`, with `"encoding":"base64"` where the bytes are neither JSON nor text. */
+/**
+ * Serializes a value as `"value":…`, adding `"encoding":"base64"` if it is neither JSON nor text.
+ */
 export function valueMembers(value: string, contentType: string): string {
   const json = isJson(contentType);
   if (json || isText(contentType)) {
@@ -77,7 +79,10 @@ export function valueMembers(value: string, contentType: string): string {
   return `"value":"${btoa(value)}","encoding":"base64"`;
 }
 
-/** The same for a value as it is kept; `"long":true` for one that is read by its items. */
+/**
+ * Serializes a stored value, decompressing it if necessary. A large collection becomes
+ * `"long":true`.
+ */
 export function storedMembers(value: StoredValue, contentType: string): string {
   return isLong(value) ? '"long":true' : valueMembers(plainValue(value), contentType);
 }
@@ -85,8 +90,7 @@ export function storedMembers(value: StoredValue, contentType: string): string {
 const TEXT_TYPE_JSON = JSON.stringify(TEXT_TYPE);
 
 /**
- * A record as a JSON document. `timeMs` is the partition time it was read at; without it the answer does not
- * say how long the record has to live.
+ * Serializes a record. `timeMs` is the partition time of the read; without it, `ttlMs` is omitted.
  */
 export function recordJson(record: RecordView, timeMs?: number): string {
   const { key, value, contentType } = record;
@@ -95,14 +99,14 @@ export function recordJson(record: RecordView, timeMs?: number): string {
   }}`;
 }
 
-/** A record without its value. */
+/** Serializes a record without its value. */
 export function keyRecordJson(record: RecordView, timeMs: number): string {
   return `{${keyMember(record.key)}${metadataMembers(record, timeMs)}}`;
 }
 
 /**
- * At least 1 for a record that has expired but is not deleted yet: 0 is no valid time to live for a client that puts it
- * again.
+ * Returns the remaining TTL. It is at least 1, even for an expired record that has not been removed
+ * yet, because a client that writes the record back could not use a TTL of 0.
  */
 export function ttlLeftMs(expiresAtMs: number, timeMs: number): number {
   return Math.max(1, expiresAtMs - timeMs);
@@ -118,13 +122,14 @@ function metadataMembers(record: RecordView, timeMs: number | undefined): string
 }
 
 /**
- * A document in one line. Line breaks occur only in JSON values, between tokens, where a space means the same.
+ * Replaces line breaks in JSON with spaces. This is safe because they can occur only between
+ * tokens.
  */
 export function oneLine(json: string): string {
   return /[\n\r]/.test(json) ? json.replace(/[\n\r]/g, " ") : json;
 }
 
-/** A value as a response body: a string if it has the same bytes, since that is cheaper. */
+/** Converts a value to a response body. ASCII values stay strings, which is cheaper. */
 export function valueBody(value: string): string | Uint8Array<ArrayBuffer> {
   return isAscii(value) ? value : bytesFromLatin1(value);
 }

@@ -218,7 +218,7 @@ for (const skipsAdmission of [false, true]) {
     assertEquals(faults, []);
   });
 
-  Deno.test(`a token without the role write changes nothing${suffix}`, async () => {
+  Deno.test(`a token without the write role changes nothing${suffix}`, async () => {
     await using world = await openWorld();
     // Opening a new Deno KV database records its generation, which is not a user's data.
     await world.send("reader", ["POST", "/kv/new", { supportedVersions: [3] }], skipsAdmission);
@@ -230,7 +230,7 @@ for (const skipsAdmission of [false, true]) {
   });
 }
 
-Deno.test("a token without the role read is shown no data", async () => {
+Deno.test("a token without the read role receives no data", async () => {
   for (const request of WITH_KEYS) {
     await using world = await openWorld();
     const { text } = await world.send("writer", request);
@@ -251,7 +251,7 @@ Deno.test("routes that name no key disclose no data and change nothing without t
   }
 });
 
-Deno.test("a token with prefixes is denied an inverted range that leaves them", async () => {
+Deno.test("a token with prefixes is denied an inverted range that extends outside them", async () => {
   await using world = await openWorld();
   for (const query of ["start=z&end=own/5", "start=own/5&end=a", "start=own/5&end=&reverse"]) {
     assertEquals((await world.send("foreign", ["GET", `/keys?${query}`])).status, 403, query);

@@ -80,7 +80,7 @@ const ADMIN_DOCUMENTS: Record<string, unknown> = {
   "/cluster/partitions/{partition}/abandon": {},
 };
 
-Deno.test("a token that lost the role admin cannot finish a request that changes the cluster", async () => {
+Deno.test("a token that lost the admin role cannot finish a request that changes the cluster", async () => {
   const statuses: Record<string, number> = {};
   for (const { path } of ROUTES.filter(({ role }) => role === "admin")) {
     await using node = await GuardedNode.open({ app: { roles: ["read", "admin"] } });

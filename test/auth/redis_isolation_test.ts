@@ -116,7 +116,7 @@ for (const isForgetful of [false, true]) {
   const cases = isForgetful ? CASES.withKeys : ALL_CASES;
   const suffix = isForgetful ? ", even if commands declare no keys and no roles" : "";
 
-  Deno.test(`a token for other keys cannot tell a full node from an empty one${suffix}`, async () => {
+  Deno.test(`a token for other keys cannot distinguish a full node from an empty one${suffix}`, async () => {
     await using full = await openWorld();
     await using empty = await openWorld({ isEmpty: true });
     if (isForgetful) [full, empty].forEach(({ node }) => forgetDeclarations(node));
@@ -134,7 +134,7 @@ for (const isForgetful of [false, true]) {
     assertEquals(faults, []);
   });
 
-  Deno.test(`a token without the role write changes nothing${suffix}`, async () => {
+  Deno.test(`a token without the write role changes nothing${suffix}`, async () => {
     await using world = await openWorld();
     if (isForgetful) forgetDeclarations(world.node);
     const before = await world.state();
@@ -147,7 +147,7 @@ for (const isForgetful of [false, true]) {
   });
 }
 
-Deno.test("a token without the role read is shown no data", async () => {
+Deno.test("a token without the read role receives no data", async () => {
   const faults = [];
   for (const request of [...CASES.withKeys, ...CASES.withoutKeys]) {
     // Each write gets a fresh node, so that there is always something to disclose.

@@ -81,7 +81,7 @@ for (const [change, tokens] of Object.entries(CHANGES)) {
     assertEquals(await (await node.client("owner")).call("publish", "c", "x"), 0);
   });
 
-  Deno.test(`a blocked command ends and takes nothing when its token ${change}`, async () => {
+  Deno.test(`a blocked command ends without popping anything when its token ${change}`, async () => {
     // The job may arrive before or after the node has polled the tokens.
     for (const isNoticed of [true, false]) {
       await using node = await GuardedNode.open(BEFORE);

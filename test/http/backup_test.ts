@@ -46,7 +46,7 @@ async function fill(api: Api, count: number): Promise<void> {
   for (let i = 0; i < count; i++) await api.put(`/key/k${String(i).padStart(4, "0")}`, value);
 }
 
-Deno.test("a copy holds what was there when it began, and hashes of it", async () => {
+Deno.test("a copy contains the state at its start, with matching hashes", async () => {
   const api = new Api();
   await fill(api, 300);
   await api.put("/key/short?ttl=1", "soon");
@@ -77,9 +77,9 @@ Deno.test("a copy holds what was there when it began, and hashes of it", async (
       if (record.key === "k0000") assertEquals(record.value, "v".repeat(1000));
     }
   }
-  assert(count > 3, "in several blocks");
+  assert(count > 3, "the records span several blocks");
   assertEquals(keys, keys.toSorted());
-  assertEquals(keys.length, 302, "what has expired is left out");
+  assertEquals(keys.length, 302, "expired records are omitted");
   assertEquals(block.type, BlockType.End);
   const end = decodeEnd(block.payload);
   assertEquals(end, { content: sum.content(), stateHash: frozenHash });
@@ -87,7 +87,7 @@ Deno.test("a copy holds what was there when it began, and hashes of it", async (
   assertEquals(reader.next(), undefined);
 });
 
-Deno.test("a copy that broke off is taken up behind the last key, at the same index", async () => {
+Deno.test("an interrupted copy resumes after the last key, at the same index", async () => {
   const api = new Api();
   await fill(api, 200);
   const [first, some] = await blocksOf(api, `${BASE}/copy`);
@@ -101,10 +101,10 @@ Deno.test("a copy that broke off is taken up behind the last key, at the same in
   assertEquals(decodeRecords(next.payload)[0].key !== `${last}x`, true);
   assertEquals(rest.at(-1)!.type, BlockType.End);
   await api.scheduler.runFor(70_000);
-  assertProblem(await api.get(`${BASE}/copy?copy=${copy}`), "history-gone", "begin anew");
+  assertProblem(await api.get(`${BASE}/copy?copy=${copy}`), "history-gone", "Start a new copy");
 });
 
-Deno.test("want=hash gives the beginning and the end only", async () => {
+Deno.test("want=hash returns only the begin and end blocks", async () => {
   const api = new Api();
   await fill(api, 100);
   const whole = await blocksOf(api, `${BASE}/copy`);
@@ -113,19 +113,19 @@ Deno.test("want=hash gives the beginning and the end only", async () => {
   assertEquals(decodeEnd(end.payload), decodeEnd(whole.at(-1)!.payload));
 });
 
-Deno.test("a node keeps a few copies, and lets go of those that nobody reads", async () => {
+Deno.test("a node limits the number of copies and releases unread ones", async () => {
   const api = new Api();
   await fill(api, 1000);
   const open = async () => await api.app.fetch(rawRequest("GET", `${BASE}/copy`));
   const responses = [];
   for (let i = 0; i < PARTITION_COPIES_MAX; i++) responses.push(await open());
-  assertProblem(await api.get(`${BASE}/copy`), "overloaded", "as many copies");
+  assertProblem(await api.get(`${BASE}/copy`), "overloaded", "too many copies");
   await responses[0].body!.cancel();
   const another = await open();
-  assertEquals(another.status, 200, "the one that was let go makes room");
+  assertEquals(another.status, 200, "the cancelled copy frees a slot");
   await api.scheduler.runFor(70_000);
   for (const response of [...responses.slice(1), another]) {
-    await assertRejects(() => response.arrayBuffer(), Error, "too long");
+    await assertRejects(() => response.arrayBuffer(), Error, "stopped reading the copy");
   }
   const last = await open();
   for (const listener of api.node.stopListeners) listener();
@@ -133,7 +133,7 @@ Deno.test("a node keeps a few copies, and lets go of those that nobody reads", a
   assertEquals(api.node.stopListeners.size, 0);
 });
 
-Deno.test("copies of which nothing is taken make room for the next backup", async () => {
+Deno.test("a stalled copy is evicted to make room for a new one", async () => {
   const api = new Api();
   await fill(api, 1000);
   const open = async () => await api.app.fetch(rawRequest("GET", `${BASE}/copy`));
@@ -142,11 +142,11 @@ Deno.test("copies of which nothing is taken make room for the next backup", asyn
   await api.scheduler.runFor(ANSWER_YIELDS_MS);
   const next = await open();
   assertEquals(next.status, 200);
-  await assertRejects(() => stalled[0].arrayBuffer(), Error, "other clients wait");
+  await assertRejects(() => stalled[0].arrayBuffer(), Error, "other clients are waiting");
   await next.body!.cancel();
 });
 
-Deno.test("no copy makes room for another before its client has seen any of it", async () => {
+Deno.test("a new copy is not evicted before its client can read it", async () => {
   const api = new Api();
   await fill(api, 10);
   const asked = Array.from(
@@ -158,7 +158,7 @@ Deno.test("no copy makes room for another before its client has seen any of it",
   for (const answer of answers) await settled(api, answer.arrayBuffer());
 });
 
-Deno.test("a copy is released soon after it was taken, and one that takes too much memory at once", async () => {
+Deno.test("a copy is released soon after it is read, or when it retains too much memory", async () => {
   const api = new Api();
   const { store } = api.node;
   const frozen: StoreState[] = [];
@@ -193,7 +193,11 @@ Deno.test("a copy is released soon after it was taken, and one that takes too mu
     signal: new AbortController().signal,
   });
   await api.scheduler.runFor(6_000);
-  assertEquals(frozen.map(isReleased), [true, false], "what nothing has replaced takes nothing");
+  assertEquals(
+    frozen.map(isReleased),
+    [true, false],
+    "a copy of unchanged records retains no extra memory",
+  );
   await fill(api, 300);
   // Until these have driven the old values out of the history, they are there for watchers, too.
   for (let i = 0; i < 20; i++) await api.put("/key/large", "x".repeat(900_000));
@@ -202,7 +206,7 @@ Deno.test("a copy is released soon after it was taken, and one that takes too mu
   await assertRejects(() => small.arrayBuffer(), Error, "too much memory");
 });
 
-Deno.test("changes are those behind a position, in order", async () => {
+Deno.test("/changes returns the changes after a position, in order", async () => {
   const api = new Api();
   await api.put("/key/a", "1");
   await api.put("/key/b?ttl=5", "2");
@@ -220,7 +224,7 @@ Deno.test("changes are those behind a position, in order", async () => {
   assertProblem(await api.get(`${BASE}/changes?after=0`), "history-gone");
 });
 
-Deno.test("many changes come in several answers without a gap", async () => {
+Deno.test("many changes are split across responses without gaps", async () => {
   const api = new Api();
   const value = "x".repeat(64 * 1024);
   for (let i = 0; i < 40; i++) await api.put(`/key/k${i}`, value);
@@ -237,12 +241,16 @@ Deno.test("many changes come in several answers without a gap", async () => {
   assert(answers >= 2);
 });
 
-Deno.test("what can't be served is refused with its reason", async () => {
+Deno.test("invalid backup requests are rejected with the reason", async () => {
   const api = new Api();
   assertProblem(await api.get("/cluster/partitions/99/copy"), "unknown-partition", "99");
   assertProblem(await api.get("/cluster/partitions/0/changes?after=1"), "unknown-partition");
   assertProblem(await api.get(`${BASE}/copy?want=x`), "invalid-parameter", "want=x");
-  assertProblem(await api.get(`${BASE}/copy?after64=YQ`), "invalid-parameter", "name it");
+  assertProblem(
+    await api.get(`${BASE}/copy?after64=YQ`),
+    "invalid-parameter",
+    "requires the copy parameter",
+  );
   assertProblem(await api.get(`${BASE}/copy?copy=x&after64=*`), "invalid-parameter", "base64url");
   assertProblem(await api.get(`${BASE}/copy?x=1`), "invalid-parameter");
   for (const after of ["", "-1", "x", "1.2.3", "1.4294967296", "9".repeat(17)]) {
@@ -285,7 +293,7 @@ async function hangUpAtItems(api: Api, headers: HeadersInit = {}): Promise<[numb
   return [response.status, ""];
 }
 
-Deno.test("a backup tool that keeps hanging up at items is told to upgrade", async () => {
+Deno.test("a backup tool that repeatedly disconnects at an Items block gets an upgrade hint", async () => {
   const api = await withLongValue();
   assertEquals([(await hangUpAtItems(api))[0], (await hangUpAtItems(api))[0]], [200, 200]);
   const [status, text] = await hangUpAtItems(api);
@@ -295,7 +303,7 @@ Deno.test("a backup tool that keeps hanging up at items is told to upgrade", asy
   assertEquals((await blocksOf(api, `${BASE}/copy`)).at(-1)!.type, BlockType.End);
 });
 
-Deno.test("a backup tool that reads items, or says that it can, is never refused", async () => {
+Deno.test("a backup tool that reads Items blocks, or declares support for them, is never rejected", async () => {
   const api = await withLongValue();
   for (let i = 0; i < 4; i++) {
     assertEquals((await blocksOf(api, `${BASE}/copy`)).at(-1)!.type, BlockType.End);

@@ -20,7 +20,7 @@ function verdicts(results: { status: number; problem?: { code: string; status: n
   });
 }
 
-Deno.test("a batch answers each operation by itself, in order, over partitions", async () => {
+Deno.test("a batch across partitions returns one result per operation, in order", async () => {
   const api = new Api();
   await api.put("/key/a", "1");
   const answer = await batch(api, [
@@ -57,7 +57,7 @@ Deno.test("a batch answers each operation by itself, in order, over partitions",
   assertEquals(removed.json.results[0].deleted, true);
 });
 
-Deno.test("a batch holds each operation to its own condition", async () => {
+Deno.test("each operation of a batch has its own condition", async () => {
   const api = new Api();
   await api.put("/key/a", "1");
   const { results } = (await batch(api, [
@@ -71,7 +71,7 @@ Deno.test("a batch holds each operation to its own condition", async () => {
   assertEquals([results[0].problem.revision, results[0].applied], [1, 2]);
 });
 
-Deno.test("what can't be done of a batch does not keep the rest from being done", async () => {
+Deno.test("a failed operation does not affect the rest of its batch", async () => {
   const api = new Api();
   api.node.valueSizeBytesMax = 10;
   api.node.nextFailure = failureOf("timeout", "unknown");
@@ -95,7 +95,7 @@ Deno.test("what can't be done of a batch does not keep the rest from being done"
   assertEquals(results[1].problem.outcome, "none");
 });
 
-Deno.test("a batch sent again under its key does nothing twice", async () => {
+Deno.test("a batch retried with the same idempotency key is not applied twice", async () => {
   const api = new Api();
   const headers = { "idempotency-key": "k" };
   const operations = [
@@ -120,7 +120,7 @@ Deno.test("a batch sent again under its key does nothing twice", async () => {
   ]);
 });
 
-Deno.test("a malformed batch is refused as a whole", async () => {
+Deno.test("a malformed batch is rejected entirely", async () => {
   const api = new Api();
   const put = { op: "put", key: "a", value: "1" };
   for (
@@ -138,12 +138,12 @@ Deno.test("a malformed batch is refused as a whole", async () => {
   }
   const session = { "pontoon-session": `${"0".repeat(32)};seq=1;ack=0` };
   const both = { ...session, "idempotency-key": "k" };
-  assertProblem(await batch(api, [put], both), "invalid-header", "exclude each other");
+  assertProblem(await batch(api, [put], both), "invalid-header", "mutually exclusive");
   assertProblem(await batch(api, [put], { "pontoon-session": "s" }), "invalid-header", "32");
   assertEquals(api.node.writes.length, 0);
 });
 
-Deno.test("a batch under a session takes a sequence for each operation, and its outcomes can be forgotten", async () => {
+Deno.test("a batch in a session uses one sequence number per operation, and acknowledged results are dropped", async () => {
   const api = new Api();
   const under = (sequence: number, acknowledged: number) => ({
     "pontoon-session": `${"1".repeat(32)};seq=${sequence};ack=${acknowledged}`,
@@ -166,7 +166,7 @@ Deno.test("a batch under a session takes a sequence for each operation, and its 
   assertEquals((await api.get("/key/a")).json.value, "2");
 });
 
-Deno.test("what a session acknowledges is of one partition: so are a batch's writes under it", async () => {
+Deno.test("a batch in a session is rejected if its writes span partitions", async () => {
   const api = new Api();
   const session = { "pontoon-session": `${"1".repeat(32)};seq=1;ack=0` };
   const operations = [

@@ -31,7 +31,7 @@ function fedBody() {
   return { stream, controller };
 }
 
-Deno.test("a declared length beyond the limit is refused before anything is read", async () => {
+Deno.test("a Content-Length above the limit is rejected before the body is read", async () => {
   const api = new Api();
   api.node.valueSizeBytesMax = 10 * CHUNK_BYTES;
   const body = new EndlessBody();
@@ -43,7 +43,7 @@ Deno.test("a declared length beyond the limit is refused before anything is read
   assertEquals([answer.status, body.chunksSent], [413, 0]);
 });
 
-Deno.test("an endless body is read to the limit and one chunk", async () => {
+Deno.test("an endless body is read at most one chunk past the limit", async () => {
   const api = new Api();
   api.node.valueSizeBytesMax = 10 * CHUNK_BYTES;
   const body = new EndlessBody();
@@ -53,7 +53,7 @@ Deno.test("an endless body is read to the limit and one chunk", async () => {
   assertEquals(api.node.writes.length, 0);
 });
 
-Deno.test("a value of exactly the limit is taken, however it comes", async () => {
+Deno.test("a value of exactly the limit is accepted, with or without Content-Length", async () => {
   for (const sizeBytes of [0, 1, 1000, 64 * 1024, 64 * 1024 + 1, 1024 * 1024]) {
     const value = new Uint8Array(sizeBytes).fill(7);
     for (const declared of [true, false]) {
@@ -71,13 +71,13 @@ Deno.test("a value of exactly the limit is taken, however it comes", async () =>
   }
 });
 
-Deno.test("a put without a body stores nothing but a key", async () => {
+Deno.test("a put without a body stores an empty value", async () => {
   const api = new Api();
   assertEquals((await api.call("PUT", "/key/a")).status, 201);
   assertEquals((await api.get("/key/a")).json.value, "");
 });
 
-Deno.test("Content-Encoding is refused", async () => {
+Deno.test("Content-Encoding is rejected", async () => {
   const api = new Api();
   for (const coding of ["gzip", "br", "deflate, gzip"]) {
     const answer = await api.put("/key/a", "v", { "content-encoding": coding });
@@ -87,7 +87,7 @@ Deno.test("Content-Encoding is refused", async () => {
   assertEquals((await api.put("/key/a", "v", { "content-encoding": "identity" })).status, 201);
 });
 
-Deno.test("a body that stalls is given up after the idle time", async () => {
+Deno.test("a stalled body gets 408 after the idle timeout", async () => {
   for (const declared of [true, false]) {
     const api = new Api();
     const { stream, controller } = fedBody();
@@ -108,7 +108,7 @@ Deno.test("a body that stalls is given up after the idle time", async () => {
   }
 });
 
-Deno.test("a slow body is taken as long as it moves", async () => {
+Deno.test("a slow body is accepted as long as it makes progress", async () => {
   const api = new Api();
   const { stream, controller } = fedBody();
   const answered = Promise.resolve(api.app.fetch(rawRequest("PUT", "/key/a", { body: stream })));
@@ -122,7 +122,7 @@ Deno.test("a slow body is taken as long as it moves", async () => {
   assertEquals((await api.get("/key/a")).json.value, "ABCDEFGHIJKLMNOPQRST");
 });
 
-Deno.test("a body that breaks off is no fault of the node", async () => {
+Deno.test("an interrupted body gets 400 and is not logged as an error", async () => {
   for (const headers of [{ "content-length": "100" }, {}] as HeadersInit[]) {
     const api = new Api();
     const { stream, controller } = fedBody();

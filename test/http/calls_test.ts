@@ -31,7 +31,7 @@ async function ask(api: Api, calls: unknown[], more = {}): Promise<Parts[]> {
   return answers;
 }
 
-Deno.test("each call is answered as a request of its own", async () => {
+Deno.test("each call gets the same result as a separate request", async () => {
   const api = new Api();
   const answers = await ask(api, [
     ["PUT", "/key/a", 1000, 1, 0, "ü"],
@@ -56,7 +56,7 @@ Deno.test("each call is answered as a request of its own", async () => {
   }
 });
 
-Deno.test("a write is remembered as the same request, whichever way it comes again", async () => {
+Deno.test("a write has the same fingerprint in a batch and as a separate request", async () => {
   const api = new Api();
   const place = `${SESSION};seq=1;ack=0;quick`;
   const headers = { "content-type": "text/plain; charset=utf-8", "pontoon-session": place };
@@ -95,7 +95,7 @@ Deno.test("a node that has just started recognizes the retry of a text write", a
   }
 });
 
-Deno.test("what is wrong with a call is said to it alone", async () => {
+Deno.test("an invalid call fails without affecting the others", async () => {
   const api = new Api();
   api.node.valueSizeBytesMax = 10;
   const answers = await ask(api, [
@@ -134,7 +134,7 @@ Deno.test("what is wrong with a call is said to it alone", async () => {
   ]);
 });
 
-Deno.test("a header that would make another request of it does so here, too", async () => {
+Deno.test("unsupported headers are rejected in a call as in a separate request", async () => {
   const api = new Api();
   const answers = await ask(api, [
     ["PUT", "/key/a", 1000, 1, 0, "x", { "content-encoding": "gzip" }],
@@ -151,7 +151,7 @@ Deno.test("a header that would make another request of it does so here, too", as
   assertEquals(api.node.writes, []);
 });
 
-Deno.test("what is answered with no JSON has to be asked for alone, and spoils no other answer", async () => {
+Deno.test("a call with a non-JSON response gets status 0 without affecting the others", async () => {
   const api = new Api();
   await api.put("/key/a", "x");
   const answers = await ask(api, [
@@ -163,7 +163,7 @@ Deno.test("what is answered with no JSON has to be asked for alone, and spoils n
   assertEquals(answers.map(([, status]) => status), [0, 0, 0, 200]);
 });
 
-Deno.test("a failure is told with all that a client needs to go on", async () => {
+Deno.test("a failed call includes the leader, epoch and Retry-After", async () => {
   const api = new Api();
   const failure = failureOf("not-leader", "none", { leaderHttp: "h:1", epoch: 5 });
   api.node.nextFailure = failure;
@@ -178,21 +178,21 @@ Deno.test("a failure is told with all that a client needs to go on", async () =>
   assertEquals([status, code, outcome, retryAfter], [503, "overloaded", "none", 1]);
 });
 
-Deno.test("a fault of the node's is the answer to its call", async () => {
+Deno.test("an internal error is returned as the result of its call", async () => {
   const api = new Api();
   api.node.nextFault = new Error("out of order");
   const [[, status, , { code, outcome }]] = await ask(api, [["PUT", "/key/a", 700, 1, 0, "x"]]);
   assertEquals([status, code, outcome], [500, "internal", "unknown"]);
 });
 
-Deno.test("stale reads keep their bounds", async () => {
+Deno.test("stale reads in a batch keep their bounds", async () => {
   const api = new Api();
   const target = "/key/a?consistency=stale&maxStaleness=50";
   await ask(api, [["GET", target, 1000, 0, 0, null, { "pontoon-min-applied": "7" }]]);
   assertEquals(api.node.lastBounds, { maxStalenessMs: 50, minApplied: 7 });
 });
 
-Deno.test("JSON comes to the byte, and long values only by themselves", async () => {
+Deno.test("JSON values are returned verbatim, and large values get status 0", async () => {
   const api = new Api();
   const json = '{\n  "n": 12345678901234567890\n}';
   await api.put("/key/json", json, JSON_BODY);
@@ -203,7 +203,7 @@ Deno.test("JSON comes to the byte, and long values only by themselves", async ()
   assertEquals(long, [1, 0, 0, null]);
 });
 
-Deno.test("a body that is no line is refused as a whole", async () => {
+Deno.test("a body that is not a valid batch is rejected entirely", async () => {
   const api = new Api();
   const post = (body: string, headers: HeadersInit = HEADERS) =>
     api.call("POST", "/calls", {
@@ -242,7 +242,7 @@ function open(api: Api) {
   };
 }
 
-Deno.test("an open request takes line after line, however they are cut, until its end", async () => {
+Deno.test("a streaming request executes batches regardless of chunk boundaries", async () => {
   const api = new Api();
   const { send, end, line } = open(api);
   assertEquals(await line(), { line: 0, answers: [] });
@@ -256,7 +256,7 @@ Deno.test("an open request takes line after line, however they are cut, until it
   assertEquals(await line(), undefined);
 });
 
-Deno.test("decided calls do not wait for a slow one, and a node that stops ends after its last answer", async () => {
+Deno.test("completed calls do not wait for a slow one, and a stopping node ends the stream after the last result", async () => {
   const api = new Api();
   const read = api.node.read.bind(api.node);
   const slow = Promise.withResolvers<void>();
@@ -279,7 +279,7 @@ Deno.test("decided calls do not wait for a slow one, and a node that stops ends 
   assertEquals(api.node.stopListeners.size, 0);
 });
 
-Deno.test("where calls are held up, the answers to others wait for hardly any company", async () => {
+Deno.test("while an earlier batch is stalled, results are sent with minimal linger", async () => {
   const api = new Api();
   const read = api.node.read.bind(api.node);
   api.node.read = async (key, options) => {
@@ -301,7 +301,7 @@ Deno.test("where calls are held up, the answers to others wait for hardly any co
   assertEquals([await ask(1, 270), await ask(2, 35)], [1, 2]);
 });
 
-Deno.test("nothing more is read from a client that does not take its answers", async () => {
+Deno.test("the node stops reading from a client that does not read its results", async () => {
   const api = new Api();
   await api.put("/key/a", "x".repeat(60_000));
   let sent = 0;
@@ -316,11 +316,11 @@ Deno.test("nothing more is read from a client that does not take its answers", a
   const init = { method: "POST", headers: HEADERS, body };
   const response = await api.app.fetch(new Request("http://127.0.0.1:7001/calls", init));
   for (let i = 0; i < 200; i++) await new Promise((resolve) => setTimeout(resolve, 0));
-  assert(sent < 10, `${sent} lines of 600 KB were answered`);
+  assert(sent < 10, `${sent} batches with 600 KB of results each were read`);
   await response.body!.cancel();
 });
 
-Deno.test("an open request ends when its client takes no answer for a while", async () => {
+Deno.test("a streaming request ends when its client stops reading", async () => {
   const api = new Api();
   const request = new Request("http://127.0.0.1:7001/calls", {
     method: "POST",
@@ -338,7 +338,7 @@ Deno.test("an open request ends when its client takes no answer for a while", as
   assertEquals(api.node.stopListeners.size, 0);
 });
 
-Deno.test("calls of a client that has gone are begun as little as a request of its own", async () => {
+Deno.test("calls detect a disconnected client in the same way as separate requests", async () => {
   const api = new Api();
   const gone = new AbortController();
   gone.abort();

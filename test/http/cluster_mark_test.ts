@@ -18,7 +18,7 @@ async function clusterOf(id: string, level: number = Level.ClusterMarks): Promis
   return api;
 }
 
-Deno.test("a cursor is taken by its own cluster, and refused by another", () => {
+Deno.test("a cursor is accepted by its own cluster and rejected by another", () => {
   const clusterId = "0123456789abcdef";
   assertEquals(ownCursor("cursor.01234567", { clusterId }), "cursor");
   assertEquals(ownCursor("cursor.76543210", { clusterId }), undefined);
@@ -26,7 +26,7 @@ Deno.test("a cursor is taken by its own cluster, and refused by another", () => 
   assertEquals(ownCursor("cursor.01234567", { clusterId: "" }), "cursor");
 });
 
-Deno.test("cursors of another cluster are refused, old ones and this cluster's are taken", async () => {
+Deno.test("scans and watches reject another cluster's cursors, and accept their own and unsuffixed ones", async () => {
   const [ours, theirs] = [await clusterOf("a"), await clusterOf("b")];
   const old = await clusterOf("c", Level.First);
   for (const [api, isOurs] of [[ours, true], [theirs, false], [old, true]] as const) {
@@ -48,7 +48,7 @@ Deno.test("cursors of another cluster are refused, old ones and this cluster's a
   }
 });
 
-Deno.test("each form of a value has a tag of its own, which another cluster does not know", async () => {
+Deno.test("each representation has its own ETag, which does not match in another cluster", async () => {
   const [ours, theirs] = [await clusterOf("a"), await clusterOf("b")];
   const etag = (await ours.get("/key/a")).headers.get("etag")!;
   assertEquals(etag, '"1.json.aaaaaaaa"');
@@ -64,20 +64,20 @@ Deno.test("each form of a value has a tag of its own, which another cluster does
   assertEquals((await ours.put("/key/b", "w", { "if-match": '"2"' })).status, 200);
 });
 
-Deno.test("no answer about keys is to be kept by a cache", async () => {
+Deno.test("responses with keys are not cacheable", async () => {
   const api = await clusterOf("a");
   for (const path of ["/key/a", "/key/a?raw", "/key/none", "/keys"]) {
     assert((await api.get(path)).headers.get("cache-control")?.includes("no-store"), path);
   }
 });
 
-Deno.test("a node that is in no cluster yet refuses cursors and tags for the moment, not for good", async () => {
+Deno.test("a node that has not joined a cluster yet rejects cursors and ETags with a retryable error", async () => {
   const given = await clusterOf("a");
   const { cursor, watchCursor } = (await given.get("/keys?limit=1")).json;
   const etag = (await given.get("/key/a")).headers.get("etag")!;
   const joining = await clusterOf("");
   joining.node.partitions = [];
-  const noMap = failure("no-leader", "none", "this node does not know the cluster's map yet");
+  const noMap = failure("no-leader", "none", "this node has not received the cluster map yet");
   assertProblem(await joining.get(`/keys?limit=1&cursor=${cursor}`), "no-leader");
   assertProblem(await joining.get(`/watch?prefix=&after=${watchCursor}`), "no-leader");
   joining.node.nextFailure = noMap;

@@ -18,7 +18,7 @@ function compressingApi(): Api {
   return api;
 }
 
-Deno.test("a compressed value is plain to clients that don't take zstd", async () => {
+Deno.test("a compressed value is decompressed for clients that do not accept zstd", async () => {
   const api = compressingApi();
   await api.put("/key/k", TEXT);
   const stored = api.node.store.get("k")!.value;
@@ -31,7 +31,7 @@ Deno.test("a compressed value is plain to clients that don't take zstd", async (
   }
 });
 
-Deno.test("a client that takes zstd gets the bytes as they are kept", async () => {
+Deno.test("a client that accepts zstd gets the stored bytes", async () => {
   const api = compressingApi();
   await api.put("/key/k", TEXT);
   await api.put("/key/short", "short");
@@ -47,7 +47,7 @@ Deno.test("a client that takes zstd gets the bytes as they are kept", async () =
   assertEquals(head.headers.get("content-length"), String(answer.bytes.length));
 });
 
-Deno.test("scans, transactions, batches and watches show plain values, and conditions go by them", async () => {
+Deno.test("scans, transactions, batches, watches and conditions see decompressed values", async () => {
   const api = compressingApi();
   const stream = new EventStream(await api.app.fetch(rawRequest("GET", "/watch?prefix=")));
   await api.put("/key/k", TEXT);
@@ -68,7 +68,7 @@ Deno.test("scans, transactions, batches and watches show plain values, and condi
   assertEquals(batch.json.results[0].record.value, TEXT);
 });
 
-Deno.test("comparisons by order are bounded by what they may decompress", async () => {
+Deno.test("ordering comparisons are limited by the bytes that they may decompress", async () => {
   const api = compressingApi();
   api.node.valueSizeBytesMax = 1024 * 1024;
   const txn = (op: string, count: number) =>
@@ -84,7 +84,7 @@ Deno.test("comparisons by order are bounded by what they may decompress", async 
   assertEquals((await txn("!=", 128)).status, 200);
 });
 
-Deno.test("acceptsZstd() reads weights", () => {
+Deno.test("acceptsZstd() honours quality values", () => {
   for (const header of ["zstd", "gzip, ZSTD;q=0.5", "br;q=1, zstd ; q=0.001"]) {
     assert(acceptsZstd(header), header);
   }

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { Api, assertProblem } from "./harness.ts";
 
-Deno.test("If-Match holds a write to one revision", async () => {
+Deno.test("a write with If-Match succeeds only at that revision", async () => {
   const api = new Api();
   const etag = (await api.put("/key/a", "1")).headers.get("etag")!;
   assertEquals(etag, '"1"');
@@ -30,7 +30,7 @@ Deno.test("a condition on an absent key fails with revision 0", async () => {
   assertEquals((await api.call("DELETE", "/key/a")).status, 404);
 });
 
-Deno.test("If-Match: * asks for any revision, If-None-Match: * for none", async () => {
+Deno.test("If-Match: * requires the key to exist, and If-None-Match: * requires it to be absent", async () => {
   const api = new Api();
   assertEquals((await api.put("/key/a", "1", { "if-none-match": "*" })).status, 201);
   const again = await api.put("/key/a", "2", { "if-none-match": " * " });
@@ -49,9 +49,9 @@ const MALFORMED: readonly (readonly [string, HeadersInit, string])[] = [
   ["PUT", { "if-match": 'W/"1"' }, "weak"],
   ["PUT", { "if-match": '"1", "2"' }, "list"],
   ["PUT", [["if-match", '"1"'], ["if-match", '"2"']], "list"],
-  ["PUT", { "if-none-match": '"1"' }, "* only"],
-  ["PUT", { "if-none-match": "" }, "* only"],
-  ["PUT", { "if-match": '"1"', "if-none-match": "*" }, "exclude"],
+  ["PUT", { "if-none-match": '"1"' }, "only *"],
+  ["PUT", { "if-none-match": "" }, "only *"],
+  ["PUT", { "if-match": '"1"', "if-none-match": "*" }, "mutually exclusive"],
   ["DELETE", { "if-match": "1" }, "double quotes"],
   ["DELETE", { "if-none-match": "*" }, "GET and PUT"],
   ["GET", { "if-match": 'W/"1"' }, "weak"],
@@ -60,7 +60,7 @@ const MALFORMED: readonly (readonly [string, HeadersInit, string])[] = [
   ["GET", { "if-none-match": "" }, "double quotes"],
 ];
 
-Deno.test("a malformed condition is refused, never ignored", async () => {
+Deno.test("a malformed condition is rejected, never ignored", async () => {
   const api = new Api();
   for (const [method, headers, reason] of MALFORMED) {
     const answer = await api.call(method, "/key/a", {
@@ -72,7 +72,7 @@ Deno.test("a malformed condition is refused, never ignored", async () => {
   assertEquals(api.node.writes.length, 0);
 });
 
-Deno.test("If-None-Match of a read gives 304 without a body", async () => {
+Deno.test("a read with a matching If-None-Match returns 304 without a body", async () => {
   const api = new Api();
   api.node.level = 1; // later tags name their form and cluster
   await api.put("/key/a", "1");
@@ -91,7 +91,7 @@ Deno.test("If-None-Match of a read gives 304 without a body", async () => {
   assertEquals((await api.get("/key/b", { "if-none-match": "*" })).status, 404);
 });
 
-Deno.test("If-Match of a read gives 412 when it does not hold", async () => {
+Deno.test("a read with a non-matching If-Match returns 412", async () => {
   const api = new Api();
   await api.put("/key/a", "1");
   assertEquals((await api.get("/key/a", { "if-match": '"1"' })).status, 200);
@@ -101,7 +101,7 @@ Deno.test("If-Match of a read gives 412 when it does not hold", async () => {
   assertEquals((await api.get("/key/b", { "if-match": "*" })).status, 412);
 });
 
-Deno.test("If-None-Match of a read takes any list of tags", async () => {
+Deno.test("a read accepts any list of ETags in If-None-Match", async () => {
   const api = new Api();
   await api.put("/key/a", "1");
   const status = async (tags: string) =>

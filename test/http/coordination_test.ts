@@ -12,7 +12,7 @@ function post(api: Api, target: string, document: unknown, more: HeadersInit = {
   });
 }
 
-Deno.test("a lock is held by one at a time, each with a greater token", async () => {
+Deno.test("a lock has one holder at a time, with increasing fencing tokens", async () => {
   const api = new Api();
   const first = (await post(api, "/lock", { name: "a b{}", ttl: 5, value: [1] })).json;
   const guard = { prefix: "{lock/a%20b%7B%7D}/0000000000000001", exists: true };
@@ -35,7 +35,7 @@ Deno.test("a lock is held by one at a time, each with a greater token", async ()
   assert((await post(api, "/lock", { name: "a b{}" })).json.token > 1);
 });
 
-Deno.test("a lock that was not renewed in time goes to the next one", async () => {
+Deno.test("a lock that is not renewed in time can be acquired by another client", async () => {
   const api = new Api();
   await post(api, "/lock", { name: "n", ttl: 5 });
   api.node.timeMs = 5000;
@@ -44,7 +44,7 @@ Deno.test("a lock that was not renewed in time goes to the next one", async () =
   assertEquals((await post(api, "/lock/renew", { name: "n", token })).status, 200);
 });
 
-Deno.test("those who wait for a lock get it in turn, or give up when their time is over", async () => {
+Deno.test("waiters acquire a lock in order, or leave the queue when their wait times out", async () => {
   const api = new Api();
   await post(api, "/lock", { name: "n" });
   const next = post(api, "/lock", { name: "n", wait: 5 });
@@ -57,7 +57,7 @@ Deno.test("those who wait for a lock get it in turn, or give up when their time 
   assertEquals(api.node.store.size, 1);
 });
 
-Deno.test("a client that goes while it waits for a lock never gets it", async () => {
+Deno.test("a client that disconnects while waiting never acquires the lock", async () => {
   const api = new Api();
   await post(api, "/lock", { name: "n" });
   const leaving = new AbortController();
@@ -74,7 +74,7 @@ Deno.test("a client that goes while it waits for a lock never gets it", async ()
   assertEquals((await post(api, "/lock", { name: "n" })).status, 200);
 });
 
-Deno.test("a place that a request waits for goes with it, if the client wants that", async () => {
+Deno.test("/lock/wait removes the queue entry on disconnect only if leave is set", async () => {
   const api = new Api();
   await post(api, "/lock", { name: "n" });
   const prefix = "{lock/n}/";
@@ -94,7 +94,7 @@ Deno.test("a place that a request waits for goes with it, if the client wants th
   }
 });
 
-Deno.test("a place in line waits until none is ahead of it", async () => {
+Deno.test("/lock/wait returns when no entry is ahead", async () => {
   const api = new Api();
   const prefix = "{lock/n}/";
   const take = async () => {
@@ -120,7 +120,7 @@ Deno.test("a place in line waits until none is ahead of it", async () => {
   last.then(() => isAnswered = true);
   await post(api, "/lock/release", { name: "n", token: places[1] });
   await api.scheduler.runFor(10);
-  assertEquals(isAnswered, false, "the first one is still ahead");
+  assertEquals(isAnswered, false, "the first entry is still ahead");
   assertProblem(await wait(places[1], 1), "no-lease");
   await post(api, "/lock/release", { name: "n", token: places[0] });
   assertEquals((await api.scheduler.settle(last)).json, { front: true });
@@ -132,7 +132,7 @@ Deno.test("a place in line waits until none is ahead of it", async () => {
   assertEquals(api.node.stopListeners.size, 0);
 });
 
-Deno.test("a lock that is asked for again under its idempotency key is the same one", async () => {
+Deno.test("an acquire retried with the same idempotency key returns the same lock", async () => {
   const api = new Api();
   const key = { "idempotency-key": "once" };
   const first = (await post(api, "/lock", { name: "n" }, key)).json;
@@ -141,7 +141,7 @@ Deno.test("a lock that is asked for again under its idempotency key is the same 
   assertProblem(await post(api, "/lock", { name: "n" }, key), "no-lease");
 });
 
-Deno.test("keys written with a lease are dropped with it", async () => {
+Deno.test("revoking a lease deletes its keys", async () => {
   const api = new Api();
   const granted = await post(api, "/txn", {
     then: [
@@ -162,7 +162,7 @@ Deno.test("keys written with a lease are dropped with it", async () => {
   );
 });
 
-Deno.test("transactions have sum, min, max, stamped keys and comparisons of prefixes", async () => {
+Deno.test("transactions support sum, min, max, stamped keys and prefix comparisons", async () => {
   const api = new Api();
   const { json } = await post(api, "/txn", {
     if: [{ prefix: "{t}", exists: false }],
@@ -197,7 +197,7 @@ Deno.test("transactions have sum, min, max, stamped keys and comparisons of pref
   assertProblem(await post(api, "/txn", untagged), "cross-partition");
 });
 
-Deno.test("a rate limit counts what it allows, and says when to come back", async () => {
+Deno.test("a rate limit counts allowed requests and returns the retry delay", async () => {
   const api = new Api();
   const hit = async (cost?: number) =>
     (await post(api, "/rate-limit", { name: "me", limit: 3, window: 2, cost })).json;
@@ -209,7 +209,7 @@ Deno.test("a rate limit counts what it allows, and says when to come back", asyn
   assertEquals((await hit()).remaining, 2);
 });
 
-Deno.test("DELETE /keys clears a range over all partitions, and needs to be told which", async () => {
+Deno.test("DELETE /keys deletes a range across partitions and requires a range parameter", async () => {
   const api = new Api();
   for (let i = 0; i < 9; i++) await api.put(`/key/${i % 2 ? "far" : "near"}${i}`, "v");
   assertProblem(await api.call("DELETE", "/keys"), "invalid-parameter");

@@ -6,7 +6,7 @@ import { PROBLEMS } from "../../src/http/problem.ts";
 import { failureOf } from "./fake_node.ts";
 import { Api, assertProblem, REQUEST_TIMEOUT_MS } from "./harness.ts";
 
-Deno.test("each failure of the node has its status and says what became of the write", async () => {
+Deno.test("each node failure has its status and reports the write's outcome", async () => {
   const expected: readonly (readonly [ProblemCode, "none" | "unknown", number])[] = [
     ["not-leader", "none", 421],
     ["no-leader", "none", 503],
@@ -32,14 +32,14 @@ Deno.test("each failure of the node has its status and says what became of the w
   }
 });
 
-Deno.test("5xx and its like say whether another try can help", () => {
+Deno.test("429, 503 and 504 are retryable, and only 429 and 503 have Retry-After", () => {
   for (const [code, { status, retryable, retryAfter }] of Object.entries(PROBLEMS)) {
     assertEquals([code, retryAfter !== undefined], [code, status === 503 || status === 429]);
     if (status === 503 || status === 504 || status === 429) assert(retryable, code);
   }
 });
 
-Deno.test("a fault is logged and 500, its outcome unknown for writes only", async () => {
+Deno.test("an internal error is logged and returns 500, with an unknown outcome only for writes", async () => {
   const expected = [["PUT", "unknown"], ["DELETE", "unknown"], ["GET", "none"]] as const;
   for (const [method, outcome] of expected) {
     const api = new Api();
@@ -52,7 +52,7 @@ Deno.test("a fault is logged and 500, its outcome unknown for writes only", asyn
   }
 });
 
-Deno.test("Pontoon-Forward: never is told the leader, redirect is sent there", async () => {
+Deno.test("Pontoon-Forward: never returns the leader's URL, and redirect returns 307", async () => {
   const misdirected = failureOf("not-leader", "none", { leaderHttp: "10.0.0.2:7001", epoch: 12 });
   const api = new Api();
   const target = "/key/a%2Fb?ttl=1.5";
@@ -78,7 +78,7 @@ Deno.test("Pontoon-Forward: never is told the leader, redirect is sent there", a
   }
 });
 
-Deno.test("Pontoon-Timeout-Ms bounds the wait, within its own bounds", async () => {
+Deno.test("Pontoon-Timeout-Ms sets the timeout and rejects invalid values", async () => {
   const api = new Api();
   await api.get("/key/a");
   assertEquals(api.node.lastOptions, { forward: "forward", timeoutMs: REQUEST_TIMEOUT_MS });

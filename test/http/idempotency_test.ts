@@ -5,7 +5,7 @@ import { Api, assertProblem, type CallInit } from "./harness.ts";
 
 const SESSION = "0123456789abcdef0123456789abcdef";
 
-Deno.test("a repeated request replays the first outcome", async () => {
+Deno.test("a repeated request replays the first result", async () => {
   const api = new Api();
   const headers = { "idempotency-key": "k1" };
   const first = await api.put("/key/a", "v", headers);
@@ -19,7 +19,7 @@ Deno.test("a repeated request replays the first outcome", async () => {
   assertEquals((await api.get("/key/a")).json.value, "other");
 });
 
-Deno.test("a failed condition is an outcome that is replayed", async () => {
+Deno.test("a failed condition is cached and replayed", async () => {
   const api = new Api();
   const headers = { "idempotency-key": "k1", "if-match": "*" };
   assertEquals((await api.put("/key/a", "v", headers)).status, 412);
@@ -28,7 +28,7 @@ Deno.test("a failed condition is an outcome that is replayed", async () => {
   assertEquals([again.status, again.headers.get("pontoon-replayed")], [412, "true"]);
 });
 
-Deno.test("the same key with another request is 422", async () => {
+Deno.test("reusing an idempotency key for a different request returns 422", async () => {
   const api = new Api();
   const call = (method: string, target: string, init: CallInit) =>
     api.call(method, target, {
@@ -64,7 +64,7 @@ Deno.test("the same key with another request is 422", async () => {
   }
 });
 
-Deno.test("a session's sequence is remembered until it is acknowledged", async () => {
+Deno.test("a session's result is cached until its sequence number is acknowledged", async () => {
   const api = new Api();
   const session = (seq: number, ack: number) => ({
     "pontoon-session": `${SESSION};seq=${seq};ack=${ack}`,
@@ -81,7 +81,7 @@ Deno.test("a session's sequence is remembered until it is acknowledged", async (
   assertEquals((await api.put("/key/a", "3", { "pontoon-session": spaced })).status, 200);
 });
 
-Deno.test("nothing is hashed without a key", async () => {
+Deno.test("a write has a fingerprint only if it has an idempotency header", async () => {
   const api = new Api();
   await api.put("/key/a", "v");
   assertEquals(api.node.writes[0].idempotency, undefined);
@@ -96,7 +96,7 @@ Deno.test("nothing is hashed without a key", async () => {
   assertNotEquals(bare.fingerprint, session.fingerprint);
 });
 
-Deno.test("malformed keys and sessions are refused", async () => {
+Deno.test("malformed idempotency keys and sessions are rejected", async () => {
   const api = new Api();
   const refused: HeadersInit[] = [
     { "idempotency-key": "" },
@@ -124,7 +124,7 @@ Deno.test("malformed keys and sessions are refused", async () => {
   assertEquals((await api.put("/key/a", "v", longest)).status, 201);
 });
 
-Deno.test("a key in quotes may hold spaces", async () => {
+Deno.test("a quoted idempotency key may contain spaces", async () => {
   const api = new Api();
   const headers = { "idempotency-key": '"order 17"' };
   const first = await api.put("/key/a", "1", headers);

@@ -10,7 +10,7 @@ function post(api: Api, target: string, document: unknown, more: HeadersInit = {
   return api.call("POST", target, { body, headers: { ...headers, ...more } });
 }
 
-Deno.test("an increment answers the sum, which is kept as text", async () => {
+Deno.test("an increment returns the new value and stores it as text", async () => {
   const api = new Api();
   const first = await post(api, "/key/n/increment", {});
   assertEquals([first.status, first.json], [200, { key: "n", value: "1", revision: 1 }]);
@@ -24,7 +24,7 @@ Deno.test("an increment answers the sum, which is kept as text", async () => {
   assertEquals((await post(api, "/key/increment?key64=bg", {})).json.value, "42");
 });
 
-Deno.test("an increment is refused for what the key holds, for its bounds and for its condition", async () => {
+Deno.test("an increment fails on a non-numeric value, an out-of-range result or a failed condition", async () => {
   const api = new Api();
   await api.put("/key/word", "one");
   assertProblem(await post(api, "/key/word/increment", {}), "not-a-number");
@@ -39,7 +39,7 @@ Deno.test("an increment is refused for what the key holds, for its bounds and fo
   assertEquals((await post(api, "/key/n/increment", {}, { "if-match": '"4"' })).json.value, "3");
 });
 
-Deno.test("a malformed increment reaches no state machine", async () => {
+Deno.test("a malformed increment is rejected before it is proposed", async () => {
   const api = new Api();
   const wrong = [[], null, 1, { by: 0.5 }, { by: "x" }, { by: "9223372036854775808" }, { add: 1 }];
   const more = [{ min: 2, max: 1 }, { beyond: "stop" }, { ttl: 0 }, { ttl: "1" }];
@@ -52,7 +52,7 @@ Deno.test("a malformed increment reaches no state machine", async () => {
   assertEquals(api.node.writes, []);
 });
 
-Deno.test("a retried increment counts once", async () => {
+Deno.test("a retried increment is applied once", async () => {
   const api = new Api();
   const key = { "idempotency-key": "k" };
   const first = await post(api, "/key/n/increment", { by: 2 }, key);
@@ -62,7 +62,7 @@ Deno.test("a retried increment counts once", async () => {
   assertProblem(await post(api, "/key/n/increment", { by: 3 }, key), "idempotency-key-reused");
 });
 
-Deno.test("a transaction computes, and a failing operation undoes the others unless it is told not to", async () => {
+Deno.test("a failed operation rolls back its transaction unless onFailure is continue", async () => {
   const api = new Api();
   await api.put("/key/word", "one");
   const then = [

@@ -37,7 +37,7 @@ function names(count: number): string[] {
   return Array.from({ length: count }, (_, i) => `member ${String(i).padStart(4, "0")}`);
 }
 
-Deno.test("items are added to a revision, and read whole or in pages", async () => {
+Deno.test("added items can be read all at once or in pages", async () => {
   const api = new Api();
   const first = await add(api, "board", zset, [["b", 2], ["a", 1]], ABSENT);
   assertEquals([first.status, first.json], [201, { key: "board", revision: 1, created: true }]);
@@ -52,7 +52,7 @@ Deno.test("items are added to a revision, and read whole or in pages", async () 
   assertEquals(raw.text, '[["a",1],["c",1.5],["b",2]]');
 });
 
-Deno.test("items are refused that are there, of another type, or meant for another revision", async () => {
+Deno.test("adding items fails for duplicates, a wrong type or a wrong revision", async () => {
   const api = new Api();
   await add(api, "h", hash, { a: "1" }, ABSENT);
   assertProblem(await add(api, "h", hash, { b: "1" }, ABSENT), "condition-failed");
@@ -73,7 +73,7 @@ Deno.test("items are refused that are there, of another type, or meant for anoth
   assertEquals((await api.get("/key/h")).json.value, { a: "1" });
 });
 
-Deno.test("pages of a list end with a change of it, those of keyed items go on", async () => {
+Deno.test("a change invalidates a list's cursor, but not a hash's", async () => {
   const api = new Api();
   await add(api, "l", list, names(10), ABSENT);
   await add(api, "h", hash, { a: "1", b: "2", c: "3" }, ABSENT);
@@ -88,7 +88,7 @@ Deno.test("pages of a list end with a change of it, those of keyed items go on",
   assertEquals([json.value, json.next], [{ b: "2", b2: "new", c: "3" }, null]);
 });
 
-Deno.test("a short value is one page, and wrong cursors and limits are refused", async () => {
+Deno.test("an inline collection is a single page, and invalid cursors and limits are rejected", async () => {
   const api = new Api();
   await api.put("/key/k", '["a","b","c"]', { "content-type": list });
   const { json } = await api.get("/key/k?limit=1");
@@ -100,7 +100,7 @@ Deno.test("a short value is one page, and wrong cursors and limits are refused",
   assertProblem(await api.get("/key/k?limit=1&raw"), "invalid-parameter");
 });
 
-Deno.test("what is too long for an answer is told so, and can be replaced, read and removed", async () => {
+Deno.test("a collection too large for a response is reported as long, and can be paged and replaced", async () => {
   const api = new Api();
   const items = names(1000);
   await add(api, "s", CONTENT_TYPES.set, items, ABSENT);
@@ -119,7 +119,7 @@ Deno.test("what is too long for an answer is told so, and can be replaced, read 
   assertEquals((await api.get("/key/s")).json.value, "short");
 });
 
-Deno.test("a move takes a value of any length to another key, within what a token may do", async () => {
+Deno.test("a move renames a value of any size and requires access to both keys", async () => {
   const api = new Api();
   const move = async (key: string, from: string) => {
     const body = new TextEncoder().encode(JSON.stringify({ then: [{ op: "move", key, from }] }));
@@ -140,7 +140,7 @@ Deno.test("a move takes a value of any length to another key, within what a toke
   assertEquals([...needs.roles].sort(), ["read", "write"]);
 });
 
-Deno.test("one read builds the documents of only a few long values", async () => {
+Deno.test("one read serializes only a limited number of large collections", async () => {
   const api = new Api();
   const keys = Array.from({ length: 12 }, (_, i) => `{tag}${String(i).padStart(2, "0")}`);
   for (const key of keys) await add(api, encodeURIComponent(key), list, names(10_000), ABSENT);

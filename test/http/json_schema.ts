@@ -22,7 +22,7 @@ export function mismatch(
     return reasons.includes(undefined) ? undefined : reasons.join(" | ");
   }
   if (schema.const !== undefined && value !== schema.const) return `${path}: not ${schema.const}`;
-  if (schema.enum !== undefined && !schema.enum.includes(value)) return `${path}: none of the enum`;
+  if (schema.enum !== undefined && !schema.enum.includes(value)) return `${path}: not in the enum`;
   if (schema.type === undefined) return undefined;
   const types: string[] = [schema.type].flat();
   const type = typeOf(value);

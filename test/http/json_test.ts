@@ -79,7 +79,7 @@ function randomText(random: SeededRandom): string {
   return text;
 }
 
-Deno.test("the scan accepts what JSON.parse accepts, in steps of any length", () => {
+Deno.test("the scanner accepts the same input as JSON.parse, at any step size", () => {
   const random = new SeededRandom(SEED);
   let accepted = 0;
   const texts = [...PIECES, "", " ", ...Array.from({ length: 20_000 }, () => randomText(random))];
@@ -102,7 +102,7 @@ class CountingClock implements Clock {
     return 0;
   }
   setTimer(): never {
-    throw new Error("no timers here");
+    throw new Error("unexpected timer");
   }
   defer(callback: () => void) {
     this.deferred++;
@@ -111,7 +111,7 @@ class CountingClock implements Clock {
   }
 }
 
-Deno.test("a long document is parsed to the same value, and others have their turn meanwhile", async () => {
+Deno.test("a large body parses to the same value while yielding to the event loop", async () => {
   const clock = new CountingClock();
   const operations = Array.from({ length: 900 }, (_, i) => {
     return { op: "put", key: `k${i}`, json: { i, text: "é😀\\".repeat(20), list: [[], {}, [i]] } };
@@ -130,7 +130,7 @@ Deno.test("a long document is parsed to the same value, and others have their tu
   }
 });
 
-Deno.test("a document's shape is refused before it is built", async () => {
+Deno.test("a body with an invalid shape is rejected before it is parsed", async () => {
   const padding = " ".repeat(40_000);
   const member = (count: number) => Array.from({ length: count }, (_, i) => `"m${i}":0`).join();
   const refused: [string, string][] = [
@@ -154,7 +154,7 @@ Deno.test("a document's shape is refused before it is built", async () => {
   }
 });
 
-Deno.test("JSON is stored up to a depth that its readers can take", async () => {
+Deno.test("JSON is accepted up to the depth limit and rejected beyond it", async () => {
   const api = new Api();
   const nested = (depth: number) => "[".repeat(depth) + "]".repeat(depth);
   const headers = { "content-type": "application/json" };

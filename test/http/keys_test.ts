@@ -80,7 +80,7 @@ const REFUSED: readonly (readonly [string, string, string])[] = [
   ["/key?key64=YQ&key64=YQ", "invalid-parameter", "twice"],
 ];
 
-Deno.test("a URL that names no key is refused by every method, before the node is asked", async () => {
+Deno.test("every method rejects an invalid key URL without calling the node", async () => {
   const api = new Api();
   for (const [target, code, detail] of REFUSED) {
     for (const method of ["GET", "PUT", "DELETE"]) {
@@ -106,14 +106,14 @@ Deno.test("escaped and unescaped percent signs name different keys", async () =>
   assertProblem(await api.get("/key/%ff"), "invalid-key");
 });
 
-Deno.test("the longest key is taken", async () => {
+Deno.test("a key of the maximum length is accepted", async () => {
   const api = new Api();
   const segment = "%C3%A9".repeat(2048);
   assertEquals((await api.put(`/key/${segment}`, "v")).status, 201);
   assertEquals((await api.get(`/key/${segment}`)).json.key, "é".repeat(2048));
 });
 
-Deno.test("dots are keys by key64", async () => {
+Deno.test("the keys . and .. are accessible with key64", async () => {
   const api = new Api();
   for (const key of [".", ".."]) {
     const target = `/key?key64=${encodeBase64Url(key)}`;
@@ -122,7 +122,7 @@ Deno.test("dots are keys by key64", async () => {
   }
 });
 
-Deno.test("each method takes its own parameters, once", async () => {
+Deno.test("each method accepts only its own parameters, at most once each", async () => {
   const api = new Api();
   await api.put("/key/a", "v");
   const tried: readonly (readonly [string, string, number])[] = [
@@ -148,7 +148,7 @@ Deno.test("each method takes its own parameters, once", async () => {
   }
 });
 
-Deno.test("ttl takes seconds with fractions, within bounds", async () => {
+Deno.test("ttl accepts fractional seconds within its bounds", async () => {
   const taken: readonly (readonly [string, number])[] = [
     ["1", 1000],
     ["0.001", 1],

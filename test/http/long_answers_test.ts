@@ -32,16 +32,19 @@ async function inTwoGoes(response: Response, between: () => void): Promise<strin
 const numbers = (values: string[]) => values.map((value) => Number(value.slice(0, 2)));
 const ALL = Array.from({ length: VALUES }, (_, i) => 10 + i);
 
-Deno.test("a scan reads on only for a client that does", async () => {
+Deno.test("a scan fetches pages only as the client reads", async () => {
   const api = await filled();
   const response = await api.app.fetch(rawRequest("GET", "/keys?limit=1000"));
-  const text = await inTwoGoes(response, () => assert(api.node.pages.length < 4, "it read on"));
+  const text = await inTwoGoes(
+    response,
+    () => assert(api.node.pages.length < 4, "the scan read ahead of the client"),
+  );
   const { keys, cursor } = JSON.parse(text);
   assertEquals(numbers(keys.map(({ value }) => value)), ALL);
   assertEquals(cursor, null);
 });
 
-Deno.test("a scan that can't go on ends with a cursor, at which it goes on later", async () => {
+Deno.test("a scan that fails midway ends with a cursor from which it can resume", async () => {
   const api = await filled();
   const response = await api.app.fetch(rawRequest("GET", "/keys?limit=1000"));
   const first = JSON.parse(
@@ -54,7 +57,7 @@ Deno.test("a scan that can't go on ends with a cursor, at which it goes on later
   assertEquals(numbers([...first.keys, ...rest.keys].map(({ value }) => value)), ALL);
 });
 
-Deno.test("a batch reads long values as its client takes them", async () => {
+Deno.test("a batch reads large values only as the client reads", async () => {
   const api = await filled();
   let reads = 0;
   const { readMany } = api.node;
@@ -72,7 +75,7 @@ Deno.test("a batch reads long values as its client takes them", async () => {
   let early = 0;
   const text = await inTwoGoes(await api.app.fetch(request), () => early = reads);
   const { results } = JSON.parse(text);
-  assert(early < reads, `${early} of ${reads} reads came early`);
+  assert(early < reads, `${early} of ${reads} reads ran before the client continued`);
   assertEquals(results[VALUES].revision, VALUES + 1);
   const values = results.toSpliced(VALUES, 1).map(({ record }) => record.value);
   assertEquals(numbers(values.slice(1)), [...ALL.slice(1), ...ALL.slice(1)]);
@@ -89,7 +92,7 @@ function listRequest(limit: number, signal?: AbortSignal): Request {
   });
 }
 
-Deno.test("a list of Deno KV has the bytes that it has in one piece", async () => {
+Deno.test("a streamed Deno KV list contains every value in order", async () => {
   const api = await filled("%7Bdeno/shop%7D:");
   const response = await api.app.fetch(listRequest(1000));
   const bytes = await response.bytes();
@@ -103,7 +106,7 @@ Deno.test("a list of Deno KV has the bytes that it has in one piece", async () =
   assertEquals([...bytes.subarray(-4)], [0x20, 1, 0x40, 1]);
 });
 
-Deno.test("watches of Deno KV hold room only while their clients have a frame to take", async () => {
+Deno.test("Deno KV watches hold response memory only while a frame is unread", async () => {
   const api = new Api();
   api.node.eventsOutage = () => new Promise(() => {}); // nothing changes
   const key = (i: number) => new MessageWriter().latin1(1, `k${i}`).take();
@@ -126,7 +129,7 @@ Deno.test("watches of Deno KV hold room only while their clients have a frame to
   await Promise.all(readers.map((reader) => reader.cancel()));
 });
 
-Deno.test("a body that stalls or is too long is refused as such by Deno KV's door", async () => {
+Deno.test("the Deno KV frontend returns 408 for a stalled body and 413 for an oversized one", async () => {
   const api = new Api();
   const ask = (headers: HeadersInit) =>
     api.app.fetch(
@@ -143,7 +146,7 @@ Deno.test("a body that stalls or is too long is refused as such by Deno KV's doo
   assertEquals((await ask({ "content-length": "3000000" })).status, 413);
 });
 
-Deno.test("a long value or transaction that nobody reads is let go", async () => {
+Deno.test("a large value or transaction response is aborted if the client stops reading", async () => {
   const api = new Api();
   const value = "v".repeat(1_000_000);
   await api.put("/key/long", value);
@@ -156,7 +159,7 @@ Deno.test("a long value or transaction that nobody reads is let go", async () =>
   for (const request of requests()) {
     const response = await api.app.fetch(request);
     const reader = response.body!.getReader();
-    assert((await reader.read()).value!.length < value.length, "it came in one piece");
+    assert((await reader.read()).value!.length < value.length, "the response was not chunked");
     await api.scheduler.runFor(32_000);
     await assertRejects(
       async () => {

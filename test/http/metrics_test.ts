@@ -10,7 +10,10 @@ async function scrape(
 ): Promise<{ text: string; names: Set<string>; types: Map<string, string> }> {
   const { status, headers, text } = await api.get("/metrics");
   assertEquals(status, 200);
-  assert(headers.get("content-type")?.startsWith("text/plain"), "Prometheus' text format");
+  assert(
+    headers.get("content-type")?.startsWith("text/plain"),
+    "the content type is not the Prometheus text format",
+  );
   const names = new Set<string>();
   const types = new Map<string, string>();
   for (const line of text.split("\n")) {
@@ -51,7 +54,7 @@ Deno.test("GET /metrics counts requests by operation, status and duration", asyn
   }
 });
 
-Deno.test("each partition's figures are there if they are few, or asked for", async () => {
+Deno.test("per-partition metrics are included for few partitions or on request", async () => {
   const api = new Api();
   const view = api.node.cluster();
   const hold = (count: number) => {
@@ -82,7 +85,7 @@ Deno.test("each partition's figures are there if they are few, or asked for", as
   assertEquals((await api.get("/metrics?partitions=x")).status, 400);
 });
 
-Deno.test("names of metrics follow Prometheus' conventions", async () => {
+Deno.test("metric names follow the Prometheus conventions", async () => {
   const { types } = await scrape(new Api());
   assert(types.size >= 15);
   for (const [name, type] of types) {
@@ -93,7 +96,7 @@ Deno.test("names of metrics follow Prometheus' conventions", async () => {
   }
 });
 
-Deno.test("the dashboard and the alert rules name metrics that exist", async () => {
+Deno.test("the Grafana dashboard and alert rules use only existing metrics", async () => {
   const { types } = await scrape(new Api());
   // Those that a node without peers and partitions has no sample of are described all the same.
   const files = [...Deno.readDirSync(GRAFANA)].map(({ name }) => name);
@@ -101,12 +104,12 @@ Deno.test("the dashboard and the alert rules name metrics that exist", async () 
   for (const file of files) {
     const text = Deno.readTextFileSync(new URL(file, GRAFANA));
     const named = new Set(text.match(/pontoon_[a-z_]+/g));
-    assert(named.size > 5, `${file} names hardly any metric`);
+    assert(named.size > 5, `${file} uses suspiciously few metrics`);
     for (const name of named) {
       const family = types.get(name) === undefined
         ? name.replace(/_(?:bucket|sum|count)$/, "")
         : name;
-      assert(types.has(family), `${file} names ${name}, which is not there`);
+      assert(types.has(family), `${file} uses ${name}, which does not exist`);
     }
   }
   JSON.parse(Deno.readTextFileSync(new URL("dashboard.json", GRAFANA)));

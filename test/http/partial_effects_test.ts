@@ -16,7 +16,7 @@ const STEPS = {
   cleared: (partition) => rejectedWrite(partition, "cleared"),
 };
 
-Deno.test("a clear reports none only if no partition may have started", async () => {
+Deno.test("a range deletion reports outcome none only if no partition may have started", async () => {
   for (const first of Object.keys(STEPS)) {
     for (const second of Object.keys(STEPS)) {
       if (first === "cleared" && second === "cleared") continue;
@@ -34,7 +34,7 @@ Deno.test("a clear reports none only if no partition may have started", async ()
   }
 });
 
-Deno.test("a lock request that cannot leave the line is unknown", async () => {
+Deno.test("a lock request that fails to leave the queue has an unknown outcome", async () => {
   const api = new Api();
   const acquire = (document) =>
     api.call("POST", "/lock", {

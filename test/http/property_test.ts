@@ -34,7 +34,7 @@ function percentEncoded(bytes: Uint8Array): string {
   return text;
 }
 
-Deno.test("random keys and values come back byte for byte", async () => {
+Deno.test("random keys and values round-trip byte for byte", async () => {
   note();
   await fc.assert(
     fc.asyncProperty(keyBytes, valueBytes, contentType, async (key, value, type) => {
@@ -60,7 +60,7 @@ Deno.test("random keys and values come back byte for byte", async () => {
   );
 });
 
-Deno.test("random JSON comes back byte for byte", async () => {
+Deno.test("random JSON round-trips byte for byte", async () => {
   note();
   await fc.assert(
     fc.asyncProperty(fc.json(), fc.constantFrom("", " ", "\n\t"), async (document, space) => {
@@ -76,7 +76,7 @@ Deno.test("random JSON comes back byte for byte", async () => {
   );
 });
 
-Deno.test("any path, query and headers get a decided answer or a problem, never a fault", async () => {
+Deno.test("random paths, queries and headers never cause an internal error", async () => {
   note();
   const piece = fc.oneof(
     fc.constantFrom("/", "key", "?", "&", "=", "%", "%2", "%2e", "%ff", "%zz", ".", "..", "ttl=1"),

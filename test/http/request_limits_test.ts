@@ -22,7 +22,7 @@ function post(api: Api, path: string, text: string, headers = {}) {
   });
 }
 
-Deno.test("deeply nested JSON is 400 wherever it stands in a line", async () => {
+Deno.test("deeply nested JSON in any field of a /calls batch returns 400", async () => {
   const api = new Api();
   for (const levels of [600, 20_000, 300_000]) {
     for (const member of ["forward", "line", "unknown"]) {
@@ -50,7 +50,7 @@ Deno.test("JSON with too many values is rejected before it is parsed", async () 
   }
 });
 
-Deno.test("a long line yields to the event loop, and each of its calls is answered", async () => {
+Deno.test("a large /calls batch yields to the event loop, and every call gets a result", async () => {
   const api = new Api();
   const clock = new DenoClock();
   const app = createApp(api.node, {
@@ -74,7 +74,7 @@ Deno.test("a long line yields to the event loop, and each of its calls is answer
   assert(begunInFirstTurn > 0 && begunInFirstTurn <= 256, `${begunInFirstTurn}`);
 });
 
-Deno.test("an open request that ends for a bad line says why", async () => {
+Deno.test("a /calls stream that ends on an invalid batch reports the error", async () => {
   const api = new Api();
   for (
     const [line, code] of [
@@ -118,7 +118,7 @@ Deno.test("a transaction's compressed values are expanded only as the client rea
   await response.body!.cancel();
 });
 
-Deno.test("a batch whose compressed values expand beyond a small answer is streamed", async () => {
+Deno.test("a batch is streamed if its compressed values expand beyond the response limit", async () => {
   const api = new Api();
   await api.put("/key/a", "v");
   const plain = new Uint8Array(100_000).fill(97);

@@ -190,7 +190,7 @@ const CALLS: readonly Call[] = [
   post("/cluster/transfer", { partition: 1, to: "n1" }),
 ];
 
-Deno.test("every answer is described, and its document meets its schema", async () => {
+Deno.test("every response is documented and matches its schema", async () => {
   const api = new Api();
   const document = (await api.get("/openapi.json")).json;
   const covered = new Set<string>();
@@ -218,7 +218,7 @@ Deno.test("every answer is described, and its document meets its schema", async 
   assertEquals(missing.filter((route) => !route.includes("/cluster/partitions/")), []);
 });
 
-Deno.test("failures of the node are described problems on every route", async () => {
+Deno.test("node failures return the documented 503 problem on key, scan and transaction routes", async () => {
   const api = new Api();
   const document = (await api.get("/openapi.json")).json;
   const calls = CALLS.filter(({ status, path }) =>
@@ -239,7 +239,7 @@ Deno.test("failures of the node are described problems on every route", async ()
   }
 });
 
-Deno.test("events of a watch carry what its description says", async () => {
+Deno.test("watch events match their documented schema", async () => {
   const api = new Api();
   const { components } = (await api.get("/openapi.json")).json;
   const stream = new EventStream(await api.app.fetch(rawRequest("GET", "/watch?prefix=")));
@@ -254,7 +254,7 @@ Deno.test("events of a watch carry what its description says", async () => {
   await stream.cancel();
 });
 
-Deno.test("mismatch() finds what does not meet a schema", async () => {
+Deno.test("mismatch() detects extra, mistyped and missing fields", async () => {
   const api = new Api();
   const document = (await api.get("/openapi.json")).json;
   const { Record: schema } = document.components.schemas;

@@ -12,7 +12,7 @@ function post(api: Api, target: string, body: unknown, headers: HeadersInit = JS
   return api.call("POST", target, init);
 }
 
-Deno.test("an unknown route is a problem", async () => {
+Deno.test("an unknown path returns 404 no-such-route", async () => {
   const api = new Api();
   const targets = [
     "/nothing",
@@ -35,7 +35,7 @@ Deno.test("an unknown route is a problem", async () => {
   }
 });
 
-Deno.test("a wrong method is a problem that names the right ones", async () => {
+Deno.test("an unsupported method returns 405 with an Allow header", async () => {
   const api = new Api();
   const expected: readonly (readonly [string, readonly string[], string])[] = [
     ["/", ["POST", "PUT", "OPTIONS"], "GET, HEAD"],
@@ -71,7 +71,7 @@ Deno.test("the HTTP API reference lists every route", () => {
   assertEquals(written, expected, "run `deno task build:docs`");
 });
 
-Deno.test("no answer lets another origin in", async () => {
+Deno.test("responses have no CORS headers by default", async () => {
   const api = new Api();
   for (const [method, target] of [["OPTIONS", "/key/a"], ["GET", "/cluster"], ["GET", "/key/a"]]) {
     const answer = await api.call(method, target, { headers: { origin: "http://elsewhere" } });
@@ -80,7 +80,7 @@ Deno.test("no answer lets another origin in", async () => {
   }
 });
 
-Deno.test("the index, health and the cluster answer GET and HEAD", async () => {
+Deno.test("the index, health and cluster routes support GET and HEAD", async () => {
   const api = new Api();
   const index = await api.get("/");
   assertEquals(index.status, 200);
@@ -107,7 +107,7 @@ Deno.test("the index, health and the cluster answer GET and HEAD", async () => {
   }
 });
 
-Deno.test("a member is added and removed", async () => {
+Deno.test("POST /cluster/members adds, removes, drains and activates members", async () => {
   const api = new Api();
   const added = await post(api, "/cluster/members", { action: "add", peer: "127.0.0.1:7104" });
   assertEquals([added.status, added.json], [200, { accepted: true, epoch: 4 }]);
@@ -128,7 +128,7 @@ Deno.test("a member is added and removed", async () => {
   ]);
 });
 
-Deno.test("a replica is moved and a leadership handed over by the partition in the path", async () => {
+Deno.test("move and transfer use the partition in the path", async () => {
   const api = new Api();
   const moved = await post(api, "/cluster/partitions/12/move", { from: "n1", to: "n4" });
   assertEquals([moved.status, moved.json], [200, { accepted: true, epoch: 5 }]);
@@ -147,21 +147,21 @@ Deno.test("a replica is moved and a leadership handed over by the partition in t
   assertEquals(unknown.status, 404);
 });
 
-Deno.test("the feature level is raised, and not lowered", async () => {
+Deno.test("the feature level can be raised but not lowered", async () => {
   const api = new Api();
   assertEquals((await post(api, "/cluster/level", { action: "raise" })).status, 200);
   assertEquals(api.node.raises, 1);
   assertProblem(await post(api, "/cluster/level", { action: "lower" }), "invalid-body");
 });
 
-Deno.test("leadership is handed over", async () => {
+Deno.test("POST /cluster/transfer transfers leadership", async () => {
   const api = new Api();
   const answer = await post(api, "/cluster/transfer", { partition: 1, to: "n2" });
   assertEquals([answer.status, answer.json], [200, { accepted: true }]);
   assertEquals(api.node.handOvers, [{ partition: 1, to: "n2" }]);
 });
 
-Deno.test("the node's refusals are the answer", async () => {
+Deno.test("admin routes return the node's failures as problems", async () => {
   const api = new Api();
   const expected = [["unknown-member", 404], ["conflict", 409], ["no-leader", 503]] as const;
   for (const [code, status] of expected) {
@@ -178,7 +178,7 @@ Deno.test("the node's refusals are the answer", async () => {
   assertEquals(fault.json.outcome, "unknown");
 });
 
-Deno.test("a document that is not what the schema says is refused with the place", async () => {
+Deno.test("a body that violates the schema is rejected with the field's path", async () => {
   const api = new Api();
   const members: readonly (readonly [unknown, string])[] = [
     [{}, "action"],
@@ -201,7 +201,7 @@ Deno.test("a document that is not what the schema says is refused with the place
   assertEquals([api.node.changes, api.node.handOvers], [[], []]);
 });
 
-Deno.test("an administrative body must be JSON, and say so", async () => {
+Deno.test("an admin body must be valid JSON with a JSON content type", async () => {
   const api = new Api();
   const body = { action: "remove", node: "n3" };
   for (
@@ -229,7 +229,7 @@ Deno.test("an administrative body must be JSON, and say so", async () => {
   assertEquals(api.node.changes, []);
 });
 
-Deno.test("/openapi.json describes every route that answers, and its references resolve", async () => {
+Deno.test("/openapi.json describes exactly the served routes, and its references resolve", async () => {
   const api = new Api();
   const answer = await api.get("/openapi.json");
   assertEquals([answer.status, answer.json.openapi], [200, "3.1.0"]);
@@ -256,7 +256,7 @@ Deno.test("/openapi.json describes every route that answers, and its references 
   for (const [, name] of references) assert(name in answer.json.components.schemas, name);
 });
 
-Deno.test("GET /cluster/hash gives the index of each hash", async () => {
+Deno.test("GET /cluster/hash returns each hash with its applied index", async () => {
   const api = new Api();
   await api.put("/key/a", "1");
   const { node, partitions } = (await api.get("/cluster/hash")).json;
@@ -267,7 +267,7 @@ Deno.test("GET /cluster/hash gives the index of each hash", async () => {
   assertProblem(await api.get("/cluster/hash?partition=x"), "invalid-parameter");
 });
 
-Deno.test("a zone is preferred for a partition's leader, or none", async () => {
+Deno.test("a partition's preferred zone can be set and cleared", async () => {
   const api = new Api();
   const path = "/cluster/partitions/7/zone";
   assertEquals((await post(api, path, { preferredZone: "eu-1" })).status, 200);
@@ -276,7 +276,7 @@ Deno.test("a zone is preferred for a partition's leader, or none", async () => {
   assertProblem(await post(api, path, { preferredZone: "" }), "invalid-body");
 });
 
-Deno.test("HEAD gives the length that GET has", async () => {
+Deno.test("HEAD returns the Content-Length of GET", async () => {
   const api = new Api();
   await api.put("/key/a", "value");
   for (const target of ["/key/a", "/key/a?raw", "/key/none", "/keys", "/", "/openapi.json"]) {
@@ -290,7 +290,7 @@ Deno.test("HEAD gives the length that GET has", async () => {
   }
 });
 
-Deno.test("the API's page begins with keys", async () => {
+Deno.test("/docs lists the key routes first", async () => {
   const { text } = await new Api().get("/docs");
   const paths = [...text.matchAll(/<span class="method">\w+<\/span>(\/[^<]*)<\/a>/g)];
   assertEquals(paths[0][1], "/key/{key}");

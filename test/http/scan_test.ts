@@ -35,7 +35,7 @@ async function pagesOf(api: Api, query: string): Promise<string[][]> {
   }
 }
 
-Deno.test("GET /keys answers records of all partitions in key order", async () => {
+Deno.test("GET /keys returns the records of all partitions in key order", async () => {
   const api = await filled("farb", "a", "fara", "z", "m");
   const answer = await api.get("/keys");
   assertEquals(keysOf(answer), ["a", "fara", "farb", "m", "z"]);
@@ -57,7 +57,7 @@ Deno.test("GET /keys answers records of all partitions in key order", async () =
   );
 });
 
-Deno.test("GET /keys keeps to prefix, start and end", async () => {
+Deno.test("GET /keys honours prefix, start and end", async () => {
   const api = await filled("a", "b1", "b2", "b3", "c", "farb2");
   assertEquals(keysOf(await api.get("/keys?prefix=b")), ["b1", "b2", "b3"]);
   assertEquals(keysOf(await api.get("/keys?prefix=b&start=b2")), ["b2", "b3"]);
@@ -68,7 +68,7 @@ Deno.test("GET /keys keeps to prefix, start and end", async () => {
   assertEquals(keysOf(await api.get("/keys?reverse&start=b2&end=c")), ["b3", "b2"]);
 });
 
-Deno.test("GET /keys finds keys of any bytes by a prefix of any bytes", async () => {
+Deno.test("GET /keys finds binary keys by a binary prefix", async () => {
   const api = new Api();
   const keys = ["\xff", "\xff\xff", "\xffa", "\xfe"];
   for (const key of keys) await api.put(`/key?key64=${encodeBase64Url(key)}`, "v");
@@ -79,13 +79,13 @@ Deno.test("GET /keys finds keys of any bytes by a prefix of any bytes", async ()
   );
 });
 
-Deno.test("GET /keys asks one partition only when the prefix has a whole hash tag", async () => {
+Deno.test("GET /keys reads one partition if the prefix has a complete hash tag", async () => {
   const api = await filled("{t}a", "{t}b", "{tt}c");
   assertEquals(keysOf(await api.get("/keys?prefix={t}")), ["{t}a", "{t}b"]);
   assertEquals(api.node.pages.map(({ partition }) => partition), [PARTITION]);
 });
 
-Deno.test("GET /keys?keysOnly leaves values out, countOnly counts", async () => {
+Deno.test("keysOnly omits values, and countOnly returns the count", async () => {
   const api = await filled("a", "b", "farc");
   const [first] = (await api.get("/keys?keysOnly")).json.keys;
   assertEquals(first, {
@@ -99,7 +99,7 @@ Deno.test("GET /keys?keysOnly leaves values out, countOnly counts", async () => 
   assertEquals(counted.json.applied, { [PARTITION]: 3, [PARTITION + 1]: 3 });
 });
 
-Deno.test("GET /keys shows no key that has expired, reaped or not", async () => {
+Deno.test("GET /keys omits expired keys, even before they are removed", async () => {
   const api = new Api();
   await api.put("/key/short?ttl=1", "v");
   await api.put("/key/long?ttl=9", "v");
@@ -111,7 +111,7 @@ Deno.test("GET /keys shows no key that has expired, reaped or not", async () => 
   assertEquals((await api.get("/keys?countOnly")).json.count, 2);
 });
 
-Deno.test("GET /keys by pages gives every key once and in order, whatever the limit", async () => {
+Deno.test("pagination returns every key once and in order, for any limit", async () => {
   const seed = testSeed();
   const random = new SeededRandom(seed);
   const keys = new Set<string>();
@@ -129,7 +129,7 @@ Deno.test("GET /keys by pages gives every key once and in order, whatever the li
   }
 });
 
-Deno.test("a cursor goes on where the scan was, though keys come and go meanwhile", async () => {
+Deno.test("a cursor resumes after the last key despite concurrent inserts and deletes", async () => {
   const api = await filled("a", "b", "farc", "d", "fare");
   const first = await api.get("/keys?limit=3");
   assertEquals(keysOf(first), ["a", "b", "d"]);
@@ -143,7 +143,7 @@ Deno.test("a cursor goes on where the scan was, though keys come and go meanwhil
   assertEquals(second.json.applied, { [PARTITION]: 8, [PARTITION + 1]: 8 });
 });
 
-Deno.test("GET /keys refuses cursors of other scans, and what is no cursor", async () => {
+Deno.test("GET /keys rejects malformed cursors and cursors of other scans", async () => {
   const api = await filled("a", "b", "c");
   const { cursor } = (await api.get("/keys?limit=1")).json;
   for (
@@ -177,7 +177,7 @@ Deno.test("GET /keys rejects a cursor whose key was edited to lie outside the ra
   }
 });
 
-Deno.test("GET /keys refuses malformed parameters", async () => {
+Deno.test("GET /keys rejects malformed parameters", async () => {
   const api = new Api();
   for (
     const query of [
@@ -202,15 +202,15 @@ Deno.test("GET /keys refuses malformed parameters", async () => {
   assertProblem(await api.get(`/keys?prefix=${long}`), "key-too-long");
 });
 
-Deno.test("GET /keys fails as a whole when a partition does, and while no map is known", async () => {
+Deno.test("GET /keys fails if any partition fails or the cluster map is unknown", async () => {
   const api = await filled("a");
   api.node.nextFailure = failureOf("no-leader");
   assertProblem(await api.get("/keys"), "no-leader");
   api.node.partitions = [];
-  assertProblem(await api.get("/keys"), "no-leader", "does not know");
+  assertProblem(await api.get("/keys"), "no-leader", "has not received the cluster map");
 });
 
-Deno.test("a stale scan asks for the bounds of its query", async () => {
+Deno.test("a stale scan passes its staleness bounds to the node", async () => {
   const api = await filled("a");
   await api.get("/keys?consistency=stale&maxStaleness=250");
   assertEquals(api.node.lastBounds, { maxStalenessMs: 250 });
@@ -218,7 +218,7 @@ Deno.test("a stale scan asks for the bounds of its query", async () => {
   assertEquals(api.node.lastBounds, undefined);
 });
 
-Deno.test("a stale scan goes on in no older state than it began in, so that a watch from it has no gap", async () => {
+Deno.test("a stale scan never continues in an older state than it started in", async () => {
   const api = await filled("a", "b", "c");
   const first = await api.get("/keys?consistency=stale&limit=1&prefix=");
   assertEquals(api.node.lastBounds, {});
@@ -231,7 +231,7 @@ Deno.test("a stale scan goes on in no older state than it began in, so that a wa
 
 const linesOf = (text: string) => text.trimEnd().split("\n").map((line) => JSON.parse(line));
 
-Deno.test("GET /keys streams lines and ends them with a terminator", async () => {
+Deno.test("GET /keys streams NDJSON and ends with a done line", async () => {
   const api = await filled("a", "farb", "c");
   const answer = await api.get("/keys", LINES);
   assertEquals(answer.headers.get("content-type"), "application/x-ndjson");
@@ -243,7 +243,7 @@ Deno.test("GET /keys streams lines and ends them with a terminator", async () =>
   assertEquals(watchCursor, (await api.get("/keys")).json.watchCursor);
 });
 
-Deno.test("lines with a limit end in a cursor that goes on", async () => {
+Deno.test("an NDJSON scan with a limit ends with a cursor for the rest", async () => {
   const api = await filled("a", "farb", "c");
   const [a, c, end] = linesOf((await api.get("/keys?limit=2", LINES)).text);
   assertEquals([a.key, c.key, end.done, end.count], ["a", "c", true, 2]);
@@ -254,7 +254,7 @@ Deno.test("lines with a limit end in a cursor that goes on", async () => {
 /** Larger than a chunk, many to a page. */
 const LARGE = "v".repeat(150_000);
 
-Deno.test("a scan of lines reads no further ahead than its client takes", async () => {
+Deno.test("an NDJSON scan reads at most one page per partition ahead of the client", async () => {
   const api = new Api();
   for (let i = 10; i < 50; i++) await api.put(`/key/k${i}`, LARGE);
   const response = await api.app.fetch(rawRequest("GET", "/keys", { headers: LINES }));
@@ -269,13 +269,13 @@ Deno.test("a scan of lines reads no further ahead than its client takes", async 
     if (done) break;
     text += decoder.decode(value);
   }
-  assert(api.node.pages.length > 8, "the rest took many pages");
+  assert(api.node.pages.length > 8, "the rest of the scan needs many pages");
   const lines = linesOf(text);
   assertEquals(lines.length, 41);
   assertEquals(lines[40].count, 40);
 });
 
-Deno.test("lines that fail midway say so, with a cursor behind the last one", async () => {
+Deno.test("an NDJSON scan that fails midway ends with an error and a cursor for the rest", async () => {
   const api = new Api();
   for (let i = 10; i < 30; i++) await api.put(`/key/k${i}`, LARGE);
   const response = await api.app.fetch(rawRequest("GET", "/keys", { headers: LINES }));

@@ -166,7 +166,7 @@ function targetOf({ key, query }: Asked): string {
   return parts.length === 0 ? path : `${path}?${parts.join("&")}`;
 }
 
-Deno.test("the code of /key and its description accept the same requests", async () => {
+Deno.test("the /key handlers and their OpenAPI description accept the same requests", async () => {
   const seed = testSeed();
   let accepted = 0;
   let refused = 0;
@@ -187,11 +187,11 @@ Deno.test("the code of /key and its description accept the same requests", async
       assert(
         described === !isRefused,
         `the description ${
-          described ? "accepts" : "refuses"
-        } it, the code answers ${response.status} ${text}`,
+          described ? "accepts" : "rejects"
+        } the request, but the handler returns ${response.status} ${text}`,
       );
     }),
     { seed, numRuns: 800 },
   );
-  assert(accepted > 50 && refused > 50, `${accepted} accepted, ${refused} refused`);
+  assert(accepted > 50 && refused > 50, `${accepted} accepted, ${refused} rejected`);
 });

@@ -63,7 +63,7 @@ async function readAnswer(connection: Deno.Conn): Promise<string> {
   }
 }
 
-Deno.test("values come back through a socket, heads and conditions with them", async () => {
+Deno.test("values, HEAD and conditional reads work over a socket", async () => {
   await serving(async (_port, _node, url) => {
     const value = new Uint8Array(300_000).map((_, i) => i * 31);
     const put = await fetch(`${url}/key/%C3%A9%2F?ttl=60`, { method: "PUT", body: value });
@@ -106,7 +106,7 @@ Deno.test("a raw request line is parsed strictly", async () => {
   });
 });
 
-Deno.test("an endless body is cut at the limit, and the node goes on", async () => {
+Deno.test("an endless body is rejected at the limit, and the node keeps serving", async () => {
   await serving(async (port, node, url) => {
     node.valueSizeBytesMax = 256 * 1024;
     using connection = await Deno.connect({ hostname: "127.0.0.1", port });
@@ -129,7 +129,7 @@ Deno.test("an endless body is cut at the limit, and the node goes on", async () 
   });
 });
 
-Deno.test("a declared length beyond the limit is refused without a byte of it", async () => {
+Deno.test("a Content-Length above the limit is rejected before the body is sent", async () => {
   await serving(async (port, node) => {
     const head = `PUT /key/a HTTP/1.1\r\nhost: a\r\ncontent-length: ${
       node.valueSizeBytesMax + 1
@@ -139,7 +139,7 @@ Deno.test("a declared length beyond the limit is refused without a byte of it", 
   });
 });
 
-Deno.test("an idle body is given up and its connection closed", async () => {
+Deno.test("a stalled body returns 408 and closes the connection", async () => {
   await serving(async (port, node) => {
     for (
       const framing of [
@@ -155,7 +155,7 @@ Deno.test("an idle body is given up and its connection closed", async () => {
   });
 });
 
-Deno.test("a body that ends early leaves no write", async () => {
+Deno.test("a truncated body causes no write", async () => {
   await serving(async (port, node, url) => {
     {
       using connection = await Deno.connect({ hostname: "127.0.0.1", port });

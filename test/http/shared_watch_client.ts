@@ -4,7 +4,7 @@
 import { SharedStream } from "../../src/http/watch/shared_stream.ts";
 
 const port = globalThis as unknown as {
-  onmessage: (message: MessageEvent<"hangs up" | "removes the watch">) => void;
+  onmessage: (message: MessageEvent<"disconnects" | "removes the watch">) => void;
   postMessage(message: string): void;
 };
 
@@ -20,7 +20,7 @@ port.onmessage = async ({ data: way }) => {
   await reader.read();
   // Until the stream is full and the watch waits for room.
   await new Promise((resolve) => setTimeout(resolve, 10));
-  if (way === "hangs up") reader.cancel();
+  if (way === "disconnects") reader.cancel();
   else shared.remove("w");
-  setTimeout(() => port.postMessage("still turns"), 10);
+  setTimeout(() => port.postMessage("responsive"), 10);
 };

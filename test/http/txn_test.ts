@@ -13,7 +13,7 @@ function post(api: Api, target: string, body: unknown, headers: HeadersInit = {}
   return api.call("POST", target, { body: bytes, headers: { ...JSON_TYPE, ...headers } });
 }
 
-Deno.test("a transaction does one branch and answers in order", async () => {
+Deno.test("a transaction runs one branch and returns its results in order", async () => {
   const api = new Api();
   await api.put("/key/a", "1");
   const document = {
@@ -59,7 +59,7 @@ Deno.test("a transaction does one branch and answers in order", async () => {
   assertEquals([again.json.succeeded, again.json.results.length], [false, 1]);
 });
 
-Deno.test("every comparison reaches the state machine as it was meant", async () => {
+Deno.test("every kind of comparison is converted to the right command", async () => {
   const api = new Api();
   const document = {
     if: [
@@ -85,7 +85,7 @@ Deno.test("every comparison reaches the state machine as it was meant", async ()
   ]);
 });
 
-Deno.test("a replayed transaction has revisions and no values", async () => {
+Deno.test("a replayed transaction returns revisions without values", async () => {
   const api = new Api();
   await api.put("/key/a", "secret");
   const document = { then: [{ op: "get", key: "a" }, { op: "put", key: "b", value: "1" }] };
@@ -99,7 +99,7 @@ Deno.test("a replayed transaction has revisions and no values", async () => {
   assertProblem(other, "idempotency-key-reused");
 });
 
-Deno.test("keys of several partitions are refused by name, with the remedy", async () => {
+Deno.test("a transaction that cannot span partitions is rejected with the keys and a remedy", async () => {
   const api = new Api();
   const cross = [
     { then: [{ op: "get", key: "a" }], else: [{ op: "delete", key: "far" }] },
@@ -121,7 +121,7 @@ Deno.test("keys of several partitions are refused by name, with the remedy", asy
   assertEquals(api.node.writes.length, 1);
 });
 
-Deno.test("keys of several partitions are compared and read as of one moment", async () => {
+Deno.test("a read-only cross-partition transaction sees one consistent state", async () => {
   const api = new Api();
   await api.put("/key/a", "1");
   await api.put("/key/far", "2");
@@ -141,10 +141,10 @@ Deno.test("keys of several partitions are compared and read as of one moment", a
   const other = await read("2");
   assertEquals([other.json.succeeded, other.json.results.length], [false, 1]);
   assertEquals(other.json.results[0].record.value, "1");
-  assertEquals(api.node.writes.length, 2, "nothing was written for it");
+  assertEquals(api.node.writes.length, 2, "the transactions proposed no writes");
 });
 
-Deno.test("keys of several partitions change together, or not at all", async () => {
+Deno.test("a cross-partition transaction is atomic", async () => {
   const api = new Api();
   await api.put("/key/stock", "3");
   const order = (count: number) =>
@@ -170,7 +170,7 @@ Deno.test("keys of several partitions change together, or not at all", async () 
   assertEquals([again.json.succeeded, again.json.results[0].record.value], [false, "1"]);
 });
 
-Deno.test("a transaction over partitions that is sent again is done once", async () => {
+Deno.test("a retried cross-partition transaction is applied once", async () => {
   const api = new Api();
   const document = {
     then: [{ op: "increment", key: "a" }, { op: "increment", key: "far" }],
@@ -190,7 +190,7 @@ Deno.test("a transaction over partitions that is sent again is done once", async
   assertProblem(narrow, "cross-partition", "scope=all");
 });
 
-Deno.test("a range lies within one hash tag", async () => {
+Deno.test("a range must lie within one hash tag", async () => {
   const api = new Api();
   const range = (start: string, end: string) => ({ then: [{ op: "deleteRange", start, end }] });
   for (const [start, end] of [["{t}a", "{t}b"], ["x{t}", "x{t}~"], ["{t}", "{t}~"]]) {
@@ -205,7 +205,7 @@ Deno.test("a range lies within one hash tag", async () => {
   }
 });
 
-Deno.test("a malformed transaction is refused", async () => {
+Deno.test("a malformed transaction is rejected", async () => {
   const api = new Api();
   const get = { op: "get", key: "a" };
   const put = (members: object) => ({ then: [{ op: "put", key: "a", ...members }] });
@@ -247,14 +247,14 @@ Deno.test("a malformed transaction is refused", async () => {
   assertEquals(api.node.writes.length, 0);
 });
 
-Deno.test("JSON values of a transaction keep every member", async () => {
+Deno.test("JSON values in a transaction keep fields such as __proto__", async () => {
   const api = new Api();
   const text = '{"__proto__":{"a":1},"constructor":2}';
   await post(api, "/txn", `{"then":[{"op":"put","key":"a","json":${text}}]}`);
   assertEquals((await api.get("/key/a?raw")).text, text);
 });
 
-Deno.test("a transaction's failures are those of any write", async () => {
+Deno.test("a transaction reports timeouts and redirects like any other write", async () => {
   const api = new Api();
   api.node.nextFailure = failureOf("timeout", "unknown");
   const headers = { "pontoon-timeout-ms": "77", "pontoon-forward": "redirect" };
@@ -266,7 +266,7 @@ Deno.test("a transaction's failures are those of any write", async () => {
   assertEquals([sent.status, sent.headers.get("location")], [307, "http://h:1/txn"]);
 });
 
-Deno.test("a time to live is set and cleared without touching the value", async () => {
+Deno.test("a TTL can be set and removed without changing the value", async () => {
   const api = new Api();
   await api.put("/key/a%2Fb", "v", { "content-type": "x/y" });
   const set = await post(api, "/key/a%2Fb/ttl", { ttl: 1.5 });
@@ -285,7 +285,7 @@ Deno.test("a time to live is set and cleared without touching the value", async 
   assertEquals((await post(api, "/key/a%2Fb/ttl", { ttl: 8 }, replayed)).status, 422);
 });
 
-Deno.test("a malformed time to live is refused", async () => {
+Deno.test("a malformed TTL is rejected", async () => {
   const api = new Api();
   for (
     const body of [{}, { ttl: 0 }, { ttl: -1 }, { ttl: "1" }, { ttl: 1, x: 1 }, [], null, 5, {
@@ -304,7 +304,7 @@ Deno.test("a malformed time to live is refused", async () => {
   assertEquals(api.node.writes.length, 0);
 });
 
-Deno.test("numbers of any length are stored and compared as they are given", async () => {
+Deno.test("JSON numbers of any precision are stored and compared exactly", async () => {
   const api = new Api();
   const number = "12345678901234567890";
   const put = `{"op":"put","key":"a","json":{"n":${number}}}`;
@@ -317,7 +317,7 @@ Deno.test("numbers of any length are stored and compared as they are given", asy
   assertEquals((await api.get("/key/b?raw")).text, `{"n":${number}}`);
 });
 
-Deno.test("`kv txn --help` has the members of every operation", () => {
+Deno.test("`kv txn --help` lists the fields of every operation", () => {
   const words = OPERATIONS.map(({ schema }) => {
     const { op, ...members } = schema.shape;
     const names = Object.keys(members).filter((name) => !/64$|^encoding$/.test(name))

@@ -4,17 +4,17 @@ import { assertEquals } from "@std/assert";
 import { Api, assertProblem } from "./harness.ts";
 
 const REFUSED: readonly (readonly [string, HeadersInit, string])[] = [
-  ["invalid-header", { "content-range": "bytes 6-10/11" }, "as a whole"],
-  ["invalid-header", { "content-range": "bytes */11" }, "as a whole"],
+  ["invalid-header", { "content-range": "bytes 6-10/11" }, "partial writes"],
+  ["invalid-header", { "content-range": "bytes */11" }, "partial writes"],
   ["invalid-condition", { "if-unmodified-since": "Sat, 29 Oct 1994 19:43:31 GMT" }, "If-Match"],
   ["invalid-header", { "x-http-method-override": "PATCH" }, "PATCH"],
   ["invalid-header", { "x-http-method": "MERGE" }, "MERGE"],
   ["invalid-header", { "x-method-override": "get" }, "get"],
-  ["unsupported-media-type", { "transfer-encoding": "gzip, chunked" }, "uncoded"],
-  ["unsupported-media-type", { "content-encoding": "gzip" }, "uncoded"],
+  ["unsupported-media-type", { "transfer-encoding": "gzip, chunked" }, "unencoded"],
+  ["unsupported-media-type", { "content-encoding": "gzip" }, "unencoded"],
 ];
 
-Deno.test("a write whose headers ask for another one is refused, and nothing changes", async () => {
+Deno.test("a write with an unsupported header is rejected and changes nothing", async () => {
   const api = new Api();
   await api.put("/key/a", "whole value");
   const json = { "content-type": "application/json" };
@@ -38,7 +38,7 @@ Deno.test("a write whose headers ask for another one is refused, and nothing cha
   assertEquals(api.node.writes.length, 1);
 });
 
-Deno.test("a condition in the headers of a document with conditions of its own is refused", async () => {
+Deno.test("conditional headers are rejected on routes with a JSON body", async () => {
   const api = new Api();
   for (const path of ["/txn", "/batch", "/cluster/transfer"]) {
     for (const name of ["if-match", "if-none-match"]) {
@@ -49,7 +49,7 @@ Deno.test("a condition in the headers of a document with conditions of its own i
   }
 });
 
-Deno.test("headers that change nothing are let pass", async () => {
+Deno.test("harmless headers are ignored", async () => {
   const api = new Api();
   const headers = {
     "x-http-method-override": "PUT",

@@ -8,7 +8,7 @@ const BYTES = "application/octet-stream";
 const FORM = "application/x-www-form-urlencoded";
 const NOT_UTF8 = new Uint8Array([0xff, 0x00, 0x41]);
 
-Deno.test("a put is answered with key, revision and whether it created", async () => {
+Deno.test("a put returns the key, the revision and whether the key was created", async () => {
   const api = new Api();
   const created = await api.put("/key/a", "1");
   assertEquals(created.status, 201);
@@ -22,7 +22,7 @@ Deno.test("a put is answered with key, revision and whether it created", async (
   assertEquals([replaced.status, replaced.json.created], [200, false]);
 });
 
-Deno.test("an unspecified type is text if the bytes are UTF-8, else octet-stream", async () => {
+Deno.test("an unspecified content type is text for UTF-8 and octet-stream otherwise", async () => {
   const cases: readonly (readonly [string | Uint8Array<ArrayBuffer>, string])[] = [
     ["", TEXT],
     ["plain", TEXT],
@@ -39,7 +39,7 @@ Deno.test("an unspecified type is text if the bytes are UTF-8, else octet-stream
   }
 });
 
-Deno.test("a content type is kept as it came, and answers bare reads", async () => {
+Deno.test("a content type is stored verbatim and returned by raw reads", async () => {
   const types = [
     "image/png",
     "text/html;charset=utf-8",
@@ -59,7 +59,7 @@ Deno.test("a content type is kept as it came, and answers bare reads", async () 
   }
 });
 
-Deno.test("a malformed or overlong content type is refused", async () => {
+Deno.test("a malformed or overlong content type is rejected", async () => {
   const api = new Api();
   for (
     const type of ["text", "/", "text/", "a b/c", `text/${"x".repeat(300)}`, "text/plain, a/b"]
@@ -69,7 +69,7 @@ Deno.test("a malformed or overlong content type is refused", async () => {
   assertEquals(api.node.writes.length, 0);
 });
 
-Deno.test("JSON is checked, kept byte for byte and spliced into the answer", async () => {
+Deno.test("JSON is validated, stored verbatim and embedded verbatim in the response", async () => {
   const documents = [
     '{"b":1, "a":[1.0,1e2],"a":2}',
     " [ ]\n",
@@ -96,7 +96,7 @@ Deno.test("JSON is checked, kept byte for byte and spliced into the answer", asy
   }
 });
 
-Deno.test("what claims to be JSON and is not is refused", async () => {
+Deno.test("invalid JSON with a JSON content type is rejected", async () => {
   const api = new Api();
   for (const body of ["", "{", "{a:1}", "1 2", "NaN", "\ufeff{}", "'a'", NOT_UTF8]) {
     const answer = await api.put("/key/a", body, { "content-type": "application/json" });
@@ -106,7 +106,7 @@ Deno.test("what claims to be JSON and is not is refused", async () => {
   assertEquals(api.node.writes.length, 0);
 });
 
-Deno.test("text goes out as a string, what is no text as base64", async () => {
+Deno.test("text is returned as a string, and other bytes as base64", async () => {
   const api = new Api();
   const text = 'tab\t "quote" \\ \u2028 é\u0000\ufeff end';
   await api.put("/key/a", text);
@@ -122,7 +122,7 @@ Deno.test("text goes out as a string, what is no text as base64", async () => {
   assertEquals((await api.get("/key/c")).json.value, btoa("text"));
 });
 
-Deno.test("Accept chooses between JSON and the bare bytes", async () => {
+Deno.test("Accept selects JSON or raw bytes", async () => {
   const api = new Api();
   api.node.level = 1; // later tags name their form and cluster
   await api.put("/key/a", "v");
@@ -168,7 +168,7 @@ Deno.test("HEAD has the headers of GET and no body", async () => {
   }
 });
 
-Deno.test("an absent key is a decided 404", async () => {
+Deno.test("an absent key returns 404 with an applied index", async () => {
   const api = new Api();
   await api.put("/key/a", "v");
   const absent = await api.get("/key/b");
@@ -180,7 +180,7 @@ Deno.test("an absent key is a decided 404", async () => {
   assertEquals(removed.headers.get("pontoon-applied"), "2");
 });
 
-Deno.test("a stale read has no place in the partition's order", async () => {
+Deno.test("a stale read has no Pontoon-Applied header", async () => {
   const api = new Api();
   await api.put("/key/a", "v");
   const stale = await api.get("/key/a?consistency=stale");
@@ -189,7 +189,7 @@ Deno.test("a stale read has no place in the partition's order", async () => {
   assertEquals(stale.headers.get("pontoon-partition"), "7");
 });
 
-Deno.test("time to live is what is left in partition time", async () => {
+Deno.test("the remaining TTL is measured in partition time", async () => {
   const api = new Api();
   await api.put("/key/a?ttl=10", "v");
   api.node.timeMs = 4000;

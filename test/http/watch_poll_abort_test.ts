@@ -5,7 +5,7 @@ import { pollChunks } from "../../src/http/watch/watch_poll.ts";
 import { WHOLE_REVISION } from "../../src/store/mod.ts";
 
 for (const readsMax of [0, 1, 3]) {
-  Deno.test(`a poll ends without a cursor if its client leaves after ${readsMax} reads`, async () => {
+  Deno.test(`a poll ends without a cursor if its client disconnects after ${readsMax} reads`, async () => {
     const position = { revision: 1, subIndex: WHOLE_REVISION };
     let reads = 0;
     let checks = 0;

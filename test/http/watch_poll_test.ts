@@ -19,7 +19,7 @@ async function poll(api: Api, query: string) {
   };
 }
 
-Deno.test("a poll tells every change since the last one, and ends", async () => {
+Deno.test("a poll returns every change since the previous poll and ends", async () => {
   const api = new Api();
   await api.put("/key/a1", "before");
   const first = await poll(api, "prefix=a");
@@ -37,7 +37,7 @@ Deno.test("a poll tells every change since the last one, and ends", async () => 
   assertEquals(Object.keys(change), ["partition", "key", "revision"]);
 });
 
-Deno.test("a poll goes on from a scan, and says what it can't do", async () => {
+Deno.test("a poll continues from a scan's cursor and rejects invalid parameters", async () => {
   const api = new Api();
   const { watchCursor } = (await api.get("/keys")).json;
   await api.put("/key/a", "x");

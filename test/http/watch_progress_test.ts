@@ -9,7 +9,7 @@ function at(partition: number, revision: number, subIndex = WHOLE_REVISION): Par
   return { partition, position: { revision, subIndex } };
 }
 
-Deno.test("a progress event names each partition's place and is a cursor behind it", () => {
+Deno.test("a progress event has each partition's applied index and a cursor for those positions", () => {
   const positions = [at(1, 7), at(4, 9, 2)];
   const text = new ProgressTexts().of(positions);
   const [, id, data] = /^event: progress\nid: (.+)\ndata: (.+)\n\n$/.exec(text)!;
@@ -17,7 +17,7 @@ Deno.test("a progress event names each partition's place and is a cursor behind 
   assertEquals(JSON.parse(data), { applied: { 1: 7, 4: 8 } });
 });
 
-Deno.test("what one watcher was told is no other's place, nor an earlier one of its own", () => {
+Deno.test("a cached progress event is reused only for identical positions", () => {
   const texts = new ProgressTexts();
   const positions = [at(1, 7), at(2, 5)];
   const first = texts.of(positions);

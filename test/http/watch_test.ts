@@ -20,7 +20,7 @@ async function watch(api: Api, query: string, headers: HeadersInit = {}): Promis
 
 const FAR = PARTITION + 1;
 
-Deno.test("a watch tells where it begins, then every change of its keys", async () => {
+Deno.test("a watch sends its start position and then every change to its keys", async () => {
   const api = new Api();
   await api.put("/key/a1", "before");
   const stream = await watch(api, "prefix=a");
@@ -55,7 +55,7 @@ Deno.test("a watch tells where it begins, then every change of its keys", async 
   await stream.cancel();
 });
 
-Deno.test("a watch of one key, and of keys of any bytes, sees these only", async () => {
+Deno.test("a watch on one key or a binary prefix receives only matching changes", async () => {
   const api = new Api();
   const one = await watch(api, "key=ab");
   const bytes = await watch(api, `prefix64=${encodeBase64Url("\xff")}`);
@@ -70,7 +70,7 @@ Deno.test("a watch of one key, and of keys of any bytes, sees these only", async
   await bytes.cancel();
 });
 
-Deno.test("a watch goes on behind any of its events, with nothing lost and nothing twice", async () => {
+Deno.test("a watch resumes after any event without gaps or duplicates", async () => {
   const api = new Api();
   const stream = await watch(api, "prefix=");
   const keys = ["a", "farb", "c", "fard", "e", "farf"];
@@ -114,7 +114,7 @@ Deno.test("a scan's watch cursor leaves no gap between the scan and the watch", 
   await stream.cancel();
 });
 
-Deno.test("the place of a quiet watch does not grow old", async () => {
+Deno.test("an idle watch's cursor advances with progress events", async () => {
   const api = new Api();
   const stream = await watch(api, "prefix=quiet");
   await stream.next();
@@ -126,7 +126,7 @@ Deno.test("the place of a quiet watch does not grow old", async () => {
   await stream.cancel();
 });
 
-Deno.test("if too much waits for watchers, the one goes that has read nothing for longest", async () => {
+Deno.test("when too many events are queued, the longest-stalled watch is aborted", async () => {
   const api = new Api();
   const options = { service: api.node, clock: api.clock, log: api.log, requestTimeoutMs: 5000 };
   const watches = new WatchRoute(options, 1000);
@@ -139,12 +139,12 @@ Deno.test("if too much waits for watchers, the one goes that has read nothing fo
     await api.put("/key/k", "v".repeat(100));
     assertEquals((await reads.changes(1)).length, 1);
   }
-  await assertRejects(() => stalled.next(), Error, "takes nothing");
+  await assertRejects(() => stalled.next(), Error, "stopped reading");
   assertEquals(watches.count, 1);
   await reads.cancel();
 });
 
-Deno.test("a watch behind the history is 410 and names the way on; one that falls behind is told", async () => {
+Deno.test("a cursor older than the history returns 410 with a remedy, and a lagging watch gets an error event", async () => {
   const api = new Api();
   const stale = watchCursor([PARTITION, FAR].map((partition) => ({
     partition,
@@ -178,7 +178,7 @@ Deno.test("a watch behind the history is 410 and names the way on; one that fall
   assertEquals(await stalled.next(), undefined);
 });
 
-Deno.test("a node that stops says bye, and the last id goes on elsewhere", async () => {
+Deno.test("a stopping node sends bye with a cursor from which the watch can resume", async () => {
   const api = new Api();
   const stream = await watch(api, "prefix=a");
   await api.put("/key/a1", "1");
@@ -194,7 +194,7 @@ Deno.test("a node that stops says bye, and the last id goes on elsewhere", async
   assertEquals(api.node.stopListeners.size, 0);
 });
 
-Deno.test("a client that takes nothing is cut off, and its events stay where they are", async () => {
+Deno.test("a client that stops reading is disconnected and can resume without losing events", async () => {
   const api = new Api();
   const response = await api.app.fetch(rawRequest("GET", "/watch?prefix="));
   const value = "v".repeat(100_000);
@@ -213,7 +213,7 @@ Deno.test("a client that takes nothing is cut off, and its events stay where the
     true,
   ]);
   const puts = events.filter(({ event }) => event === "put");
-  assert(puts.length > 0 && puts.length < 10, `${puts.length} of 10 were kept for it`);
+  assert(puts.length > 0 && puts.length < 10, `${puts.length} of 10 events were queued`);
   const rest = await watch(api, "prefix=", { "last-event-id": last.id });
   const keys = [...puts, ...await rest.changes(10 - puts.length)].map(({ data }) => data.key);
   assertEquals(keys, Array.from({ length: 10 }, (_, i) => `k${i}`));
@@ -221,7 +221,7 @@ Deno.test("a client that takes nothing is cut off, and its events stay where the
   assertEquals([before, api.node.stopListeners.size], [1, 0]);
 });
 
-Deno.test("a client that goes while it is handed something ends its own stream only", async () => {
+Deno.test("a client that disconnects during a write ends only its own stream", async () => {
   const api = new Api();
   const response = await api.app.fetch(rawRequest("GET", "/watch?prefix="));
   const reader = response.body!.getReader();
@@ -251,12 +251,12 @@ Deno.test("a client that goes while it is handed something ends its own stream o
     prototype.enqueue = enqueue;
     removeEventListener("unhandledrejection", onFailure);
   }
-  assert(cancelled, "nothing was handed over");
+  assert(cancelled, "no event was written");
   assertEquals(failures, []);
   assertEquals(api.node.stopListeners.size, 0);
 });
 
-Deno.test("a partition that can't be read for long ends the stream, which goes on elsewhere", async () => {
+Deno.test("a partition that stays unavailable ends the stream with a resumable cursor", async () => {
   const api = new Api();
   const { node, scheduler } = api;
   const stream = await watch(api, "prefix=");
@@ -279,7 +279,7 @@ Deno.test("a partition that can't be read for long ends the stream, which goes o
   await next.cancel();
 });
 
-Deno.test("a partition that can't be read for a moment does not end the stream", async () => {
+Deno.test("a briefly unavailable partition does not end the stream", async () => {
   const api = new Api();
   api.node.nextEventsFailure = failureOf("no-leader");
   const stream = await watch(api, "prefix=");
@@ -289,7 +289,7 @@ Deno.test("a partition that can't be read for a moment does not end the stream",
   await stream.cancel();
 });
 
-Deno.test("GET /watch refuses what names no keys and no place", async () => {
+Deno.test("GET /watch rejects invalid selectors and cursors", async () => {
   const api = new Api();
   const cursor = watchCursor([{ partition: PARTITION, position: { revision: 0, subIndex: 0 } }]);
   const future = watchCursor([PARTITION, FAR].map((partition) => ({
@@ -314,7 +314,7 @@ Deno.test("GET /watch refuses what names no keys and no place", async () => {
   assertEquals((await api.call("PUT", "/watch")).headers.get("allow"), "GET, POST, DELETE");
 });
 
-Deno.test("a cursor over 1024 partitions fits a header, and comes back as it was", () => {
+Deno.test("a cursor for 1,024 partitions fits in a header and round-trips", () => {
   const positions = Array.from({ length: 1024 }, (_, i) => ({
     partition: i + 1,
     position: {

@@ -1,14 +1,19 @@
-// The audit log: every admin verb with the token's holder and the result, and refused requests for one. Never logs a
-// token, and of a request only its verb, node, partition and zone.
+// Audit log for admin operations. It records each operation with its principal and status, as well
+// as requests that access control rejected. Bearer tokens are never logged.
 
 import { LineAllowance } from "../../base/line_allowance.ts";
 import type { Clock, Log } from "../../platform/ports.ts";
 
-/** Longest document that is looked at: a valid one only names a node, a partition or a zone. */
+/**
+ * Length at which a logged request body is truncated. A valid body is short: it only names a node,
+ * a partition or a zone.
+ */
 const DOCUMENT_LENGTH_MAX = 1_000;
 const PATH_LENGTH_MAX = 200;
 
-/** Holder of the token; null if the node asks for none, or the request had no valid one. */
+/**
+ * Name of the principal, or null if authentication is disabled or the request had no valid token.
+ */
 type By = string | null;
 
 export class Audit {
@@ -21,7 +26,10 @@ export class Audit {
     this.#log = log;
   }
 
-  /** An admin verb was carried out or refused by its route; `document` is the request's body as JSON. */
+  /**
+   * Logs an admin operation that its route executed or rejected. `document` is the parsed request
+   * body.
+   */
   answered(by: By, path: string, document: unknown, status: number): void {
     const text = JSON.stringify(document);
     const asked = text.length <= DOCUMENT_LENGTH_MAX
@@ -30,7 +38,10 @@ export class Audit {
     this.#log.log("info", "admin verb", { by, path, document: asked, status });
   }
 
-  /** A request for an admin verb was refused at the door. At most a few lines a second: any client can cause them. */
+  /**
+   * Logs an admin request that access control rejected. Rate-limited, because any client can
+   * trigger it.
+   */
   turnedAway(by: By, method: string, path: string, status: number): void {
     const left = this.#refusals.take(this.#clock.monotonicMs());
     if (left === undefined) return;

@@ -1,5 +1,5 @@
-// What a request needs to be allowed, beyond what its route says: keys by prefix, and what a document asks for. Parses
-// keys with the routes' own functions, so that both speak of the same key.
+// Derives the roles and key ranges that a request needs from its path, query or JSON body. Keys are
+// parsed with the same functions as in the handlers, so the check and the handler see the same key.
 
 import { allowsKey, allowsRange, type Principal, type Role } from "../../auth/mod.ts";
 import { latin1FromBytes, prefixEnd, utf8Bytes } from "../../base/bytes.ts";
@@ -13,11 +13,11 @@ import { KEY_PATH, type KeySource, type Route } from "../route.ts";
 /** Parameters that bound a scan or a watch. */
 const RANGE_PARAMETERS = ["prefix", "prefix64", "start", "start64", "end", "end64", "key", "key64"];
 
-/** Why a request is refused before it reaches its route. */
+/** Reasons for which a request is rejected before it reaches its route. */
 export const DOOR_REFUSALS = ["misdirected", "unauthorized", "forbidden", "rate-limited"] as const;
 export type DoorRefusal = typeof DOOR_REFUSALS[number];
 
-/** What a token must allow for each kind of route. */
+/** Roles required by each kind of route. */
 export const ROLES_OF: Readonly<Record<Route["role"], readonly Role[]>> = {
   open: [],
   read: ["read"],
@@ -33,8 +33,9 @@ export function mayTouch(principal: Principal, role: Role, key: string): boolean
 }
 
 /**
- * Whether a request stays within the prefixes, as far as its head says: documents are asked later. True, too, for
- * requests that the routes refuse: their answers say what is wrong. Throws RequestError.
+ * Reports whether the keys in a request's path and query lie within `prefixes`. Keys in the body
+ * are checked later. Also returns true for some malformed requests, which the handler then rejects
+ * with a more precise error. Throws `RequestError`.
  */
 export function isRequestWithin(
   prefixes: readonly string[],
@@ -48,7 +49,7 @@ export function isRequestWithin(
     case "range":
       return isQueryWithin(query, prefixes);
     case "partition":
-      return false; // all keys of it
+      return false; // requires access to all keys
     case "database": {
       const tag = databaseTagOf(path);
       return tag === undefined || allowsKey({ prefixes }, tag);
@@ -71,7 +72,7 @@ function isQueryWithin(query: string, prefixes: readonly string[]): boolean {
   return allowsRange({ prefixes }, bound("start") ?? "", bound("end"));
 }
 
-/** `suffix` is what the route has after the key. */
+/** Extracts the key from a request. `suffix` is the part of the route's path after the key. */
 function keyOf(path: string, suffix: string, query: string): string {
   const named = path.slice(0, path.length - suffix.length);
   const start = KEY_PATH.indexOf("{");
@@ -80,23 +81,24 @@ function keyOf(path: string, suffix: string, query: string): string {
   return key64 === undefined ? "" : keyFromBase64Url(key64.slice("key64=".length));
 }
 
-/** The needs of a transaction's or a batch's document. */
+/** Permissions required by a JSON request body, such as a transaction or a batch. */
 export interface DocumentNeeds {
   readonly roles: ReadonlySet<Role>;
-  /** Whether every key and range in it lies within the prefixes. */
+  /** Reports whether every key and range in the body lies within `prefixes`. */
   isWithin(prefixes: readonly string[]): boolean;
 }
 
 /**
- * What a document needs whose keys are named in the way of `keys`. Reads every list of operations; an operation that it
- * can't read counts as outside all prefixes, and as both reading and writing.
+ * Computes the permissions that an unvalidated JSON body requires. `keys` selects how the body
+ * names its keys. The check fails closed: an unparsable operation counts as outside all prefixes,
+ * and as both a read and a write.
  */
 export function documentNeeds(document: unknown, keys: KeySource): DocumentNeeds {
   if (keys !== "operations") {
     const { name, leave } = (document ?? {}) as Readonly<Record<string, unknown>>;
     const isNamed = typeof name === "string" && name !== "" && name.isWellFormed();
     return {
-      // Its route has the others. Who waits may give a place up, which is a write.
+      // The route table lists the other roles. Leaving a wait queue is a write.
       roles: new Set<Role>(leave === true ? ["write"] : []),
       isWithin: (prefixes) => isNamed && allowsKey({ prefixes }, linePrefix(keys, name)),
     };
@@ -105,12 +107,12 @@ export function documentNeeds(document: unknown, keys: KeySource): DocumentNeeds
   const ranges: ([string, string | undefined] | undefined)[] = [];
   const lists = typeof document === "object" && document !== null ? Object.entries(document) : [];
   for (const [name, list] of lists) {
-    if (name === "onFailure") continue; // names no operation
+    if (name === "onFailure") continue; // contains no operations
     for (const item of Array.isArray(list) ? list : [list]) {
       const operation = operationOf(item);
       const isRead = name === "if" || operation === "get";
       roles.add(isRead ? "read" : "write");
-      // Operations that answer a value, or facts about one, read, too.
+      // A write that returns a value, or information about a value, also needs `read`.
       if (!isRead && (!BLIND_WRITES.has(operation) || asksForPrevious(item))) roles.add("read");
       ranges.push(rangeOf(item));
       if (operation === "move") ranges.push(rangeOf({ key: item.from, key64: item.from64 }));

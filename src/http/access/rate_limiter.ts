@@ -1,9 +1,9 @@
-// Limits requests by token: a rate, as a bucket per holder that fills with time, and a number at once.
+// Per-principal request limits: a token bucket for the rate, and a counter for concurrency.
 
 import type { Clock } from "../../platform/ports.ts";
 import type { Principal } from "../../auth/mod.ts";
 
-/** After a pause a holder may use this many seconds of its rate at once. */
+/** Bucket capacity, in seconds of the principal's rate. */
 const BURST_SECONDS = 1;
 
 interface Bucket {
@@ -17,21 +17,24 @@ export interface Refusal {
   readonly retryAfterSeconds: number;
 }
 
-/** Whether nothing limits the holder. */
+/** Reports whether the principal has neither a rate limit nor a concurrency limit. */
 export function isUncounted({ requestsPerSecond, concurrency }: Principal): boolean {
   return requestsPerSecond === undefined && concurrency === undefined;
 }
 
 export class RateLimiter {
   readonly #clock: Clock;
-  /** By the holder's name, so that a new token does not reset it. */
+  /** Buckets by principal name, so that rotating a bearer token does not reset its limits. */
   readonly #buckets = new Map<string, Bucket>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Counts a request, or says why it is refused. `end` must follow if concurrency is limited. */
+  /**
+   * Admits and counts a request, or returns the reason for rejecting it. If concurrency is limited,
+   * the caller must call `end` when an admitted request finishes.
+   */
   begin(principal: Principal): Refusal | undefined {
     const { name, requestsPerSecond, concurrency } = principal;
     if (isUncounted(principal)) return undefined;
@@ -46,7 +49,7 @@ export class RateLimiter {
       this.#buckets.set(name, bucket);
     }
     if (concurrency !== undefined && bucket.inFlight >= concurrency) {
-      return { reason: `${concurrency} requests at once are allowed`, retryAfterSeconds: 1 };
+      return { reason: `the limit is ${concurrency} concurrent requests`, retryAfterSeconds: 1 };
     }
     if (requestsPerSecond !== undefined) {
       const earned = (nowMs - bucket.filledMs) / 1000 * requestsPerSecond;
@@ -57,7 +60,7 @@ export class RateLimiter {
       bucket.filledMs = nowMs;
       if (bucket.tokens < 1) {
         return {
-          reason: `${requestsPerSecond} requests a second are allowed`,
+          reason: `the limit is ${requestsPerSecond} requests per second`,
           retryAfterSeconds: Math.max(1, Math.ceil((1 - bucket.tokens) / requestsPerSecond)),
         };
       }

@@ -1,20 +1,24 @@
-// The token file, and the look-up of a token's holder. Tokens are kept as hashes. A presented token is compared with
-// all of them, in a time that does not depend on it. Only valid headers are remembered, in memory, as they came.
+// Parses the token file and authenticates bearer tokens against it.
+//
+// The file stores SHA-256 hashes. A presented token is compared with every hash in constant time.
+// Valid `Authorization` headers are cached verbatim, in memory only.
 
 import { type Principal, type Role, ROLES } from "../../auth/mod.ts";
 import { latin1FromBytes, utf8Bytes } from "../../base/bytes.ts";
 import { namedObjectPrefixes } from "../../base/lock_keys.ts";
 import type { Digest } from "../../platform/ports.ts";
 
-/** The token file can't be used. */
+/** The token file is invalid. */
 export class TokenFileError extends Error {
   override name = "TokenFileError";
 }
 
 const TOKENS_MAX = 1000;
-/** Valid headers that are remembered: hashing at each request would cost a quarter of a put. */
+/** Maximum number of cached headers. Hashing on every request would cost a quarter of a put. */
 const REMEMBERED_MAX = 256;
-/** Of any language. Spaces and controls would break the lines of logs and lists. */
+/**
+ * Valid token names, in any script. Spaces and control characters would break logs and listings.
+ */
 const NAME = /^[\p{L}\p{M}\p{N}\p{P}\p{S}]{1,64}$/u;
 const HASH = /^[0-9a-f]{64}$/;
 const ENTRY_FIELDS = [
@@ -26,7 +30,7 @@ const ENTRY_FIELDS = [
   "requestsPerSecond",
   "concurrency",
 ];
-/** RFC 6750 §2.1, with a length that is enough for any token and cheap to hash. */
+/** Bearer credentials (RFC 6750 §2.1), limited to a length that is ample but cheap to hash. */
 const BEARER = /^Bearer +([A-Za-z0-9\-._~+/]{1,256}=*)$/i;
 
 interface Entry {
@@ -34,12 +38,13 @@ interface Entry {
   readonly principal: Principal;
 }
 
-/** The tokens of one token file; a new file makes a new table. */
+/** The tokens of one version of the token file. A reload creates a new table. */
 export class TokenTable {
   readonly #entries: readonly Entry[];
   /**
-   * By the whole header. A look-up compares only texts of equal hash, and its time tells nothing of the tokens: the
-   * engine's hash has a new seed in each process, so no client can find such texts.
+   * Cache keyed by the complete header. A lookup does not leak tokens through timing: `Map`
+   * compares only strings with equal hashes, and the engine seeds its hash per process, so a client
+   * cannot construct a collision.
    */
   readonly #remembered = new Map<string, Principal>();
 
@@ -52,29 +57,32 @@ export class TokenTable {
   }
 
   /**
-   * Reads `{"tokens": [{"name", "owner"?, "sha256", "roles", "prefixes"?, "requestsPerSecond"?, "concurrency"?}]}`.
+   * Parses a token file: `{"tokens": [{"name", "owner"?, "sha256", "roles", "prefixes"?,
+   * "requestsPerSecond"?, "concurrency"?}]}`.
    *
-   * @throws TokenFileError that names the entry and what is wrong with it.
+   * @throws TokenFileError naming the invalid entry and the reason.
    */
   static parse(text: string): TokenTable {
     let document: unknown;
     try {
       document = JSON.parse(text);
     } catch (cause) {
-      throw new TokenFileError(`it is not JSON: ${cause instanceof Error ? cause.message : cause}`);
+      throw new TokenFileError(
+        `the file is not JSON: ${cause instanceof Error ? cause.message : cause}`,
+      );
     }
     const tokens = isObject(document) ? document.tokens : undefined;
-    if (!Array.isArray(tokens)) throw new TokenFileError('it has no list "tokens"');
+    if (!Array.isArray(tokens)) throw new TokenFileError('the file has no "tokens" array');
     if (tokens.length > TOKENS_MAX) {
-      throw new TokenFileError(`it has ${tokens.length} tokens; ${TOKENS_MAX} are allowed`);
+      throw new TokenFileError(`the file has ${tokens.length} tokens; the limit is ${TOKENS_MAX}`);
     }
     const entries = tokens.map((token, i) => entryOf(token, i));
     const names = new Set(entries.map(({ principal }) => principal.name));
-    if (names.size < entries.length) throw new TokenFileError("a name is given twice");
+    if (names.size < entries.length) throw new TokenFileError("two tokens have the same name");
     return new TokenTable(entries);
   }
 
-  /** The holder of the token in an Authorization header; undefined if the token is unknown. */
+  /** Returns the principal for an `Authorization` header, or undefined if the token is unknown. */
   find(authorization: string, digest: Digest): Principal | undefined {
     const remembered = this.#remembered.get(authorization);
     if (remembered !== undefined) return remembered;
@@ -82,7 +90,7 @@ export class TokenTable {
     if (presented === undefined) return undefined;
     const hash = digest.sha256(utf8Bytes(presented));
     let found: Principal | undefined;
-    // Compares all entries, even after a match: the time must not tell which one it was.
+    // Keep comparing after a match, so that timing does not reveal which entry matched.
     for (const entry of this.#entries) {
       if (digest.equal(entry.hash, hash)) found = entry.principal;
     }
@@ -102,29 +110,29 @@ function entryOf(token: unknown, i: number): Entry {
   const fail = (what: string): never => {
     throw new TokenFileError(`token ${i + 1}: ${what}`);
   };
-  if (!isObject(token)) return fail("it is not an object");
+  if (!isObject(token)) return fail("must be an object");
   const unknown = Object.keys(token).find((field) => !ENTRY_FIELDS.includes(field));
   if (unknown !== undefined) fail(`unknown field "${unknown}"`);
   const { name, owner, sha256, roles, prefixes, requestsPerSecond, concurrency } = token;
   if (typeof name !== "string" || !NAME.test(name)) {
-    return fail("name: 1 to 64 letters, digits and signs, without spaces");
+    return fail("name: must be 1 to 64 letters, digits or symbols, without spaces");
   }
   if (owner !== undefined && (typeof owner !== "string" || !NAME.test(owner))) {
-    return fail("owner: 1 to 64 letters, digits and signs, without spaces");
+    return fail("owner: must be 1 to 64 letters, digits or symbols, without spaces");
   }
   if (typeof sha256 !== "string" || !HASH.test(sha256)) {
-    return fail("sha256: 64 lower-case hex digits");
+    return fail("sha256: must be 64 lower-case hex digits");
   }
   const isRole = (role: unknown): role is Role => ROLES.includes(role as Role);
   if (!Array.isArray(roles) || roles.length === 0 || !roles.every(isRole)) {
-    return fail(`roles: some of ${ROLES.join(", ")}`);
+    return fail(`roles: must be one or more of ${ROLES.join(", ")}`);
   }
   if (prefixes !== undefined && !isTexts(prefixes)) {
-    return fail("prefixes: a list of texts that are not empty");
+    return fail("prefixes: must be a non-empty array of non-empty strings");
   }
   for (const [field, value] of Object.entries({ requestsPerSecond, concurrency })) {
     if (value !== undefined && !(typeof value === "number" && value > 0)) {
-      fail(`${field}: a number above 0`);
+      fail(`${field}: must be a number above 0`);
     }
   }
   return {
@@ -133,7 +141,7 @@ function entryOf(token: unknown, i: number): Entry {
       (_, at) => parseInt(sha256.slice(2 * at, 2 * at + 2), 16),
     ),
     principal: {
-      // Letters with accents have two spellings.
+      // Accented letters have more than one Unicode representation.
       name: name.normalize(),
       owner: owner?.normalize(),
       roles: new Set(roles),

@@ -1,7 +1,12 @@
-// What backups read: GET /cluster/partitions/N/copy, a partition's frozen state as a stream of blocks,
-// GET /cluster/partitions/N/changes, its history after a position, and GET /cluster/moment, where all partitions were
-// together. Owns the copies that this node keeps: their number,
-// their time, and how a stream that broke off is resumed.
+// Routes used by the backup tool:
+//
+// - `GET /cluster/partitions/N/copy` streams a dump ("copy") of a partition's frozen state as
+//   blocks.
+// - `GET /cluster/partitions/N/changes` returns the partition's history after a position.
+// - `GET /cluster/moment` returns a consistent cut across all partitions.
+//
+// A dump outlives its connection so that an interrupted stream can be resumed. This module bounds
+// the number, lifetime and memory of the retained dumps.
 
 import {
   BLOCK_TYPES_HEADER,
@@ -36,27 +41,30 @@ import { flagOf, parseQuery, partitionIn, splitUrl } from "../request_key.ts";
 import { failure } from "../../node/failure.ts";
 
 export const BLOCKS_TYPE = "application/vnd.pontoon.blocks";
-/** A copy is released when no client has read it for this long; */
+/** Time after which a dump that no client is reading is released. */
 const COPY_IDLE_MS_MAX = 60_000;
-/** and earlier when one has taken all of it: its last bytes may still get lost, and be asked for again. */
+/**
+ * Time for which a completely streamed dump is retained, in case its last bytes were lost in
+ * transit.
+ */
 const COPY_TAKEN_MS_MAX = 5_000;
 const SWEEP_MS = 5_000;
-/** After a client's request a node counts as busy for this long. */
+/** Time for which the node counts as busy after a client request. */
 const BUSY_MS = 1_000;
 
-/** A frozen partition whose stream to a client is open, or has just broken off. */
+/** A frozen partition that is being streamed to a client, or whose stream recently ended. */
 interface KeptCopy {
   readonly source: CopySource;
   stream: CopyStream | undefined;
-  /** Monotonic time since which no stream has read it. */
+  /** Monotonic time at which the last stream ended. */
   idleSinceMs: number;
-  /** A client has taken all of it. */
+  /** Whether the last stream was read to its end. */
   isTaken: boolean;
-  /** Its first stream is made in this turn of the event loop. */
+  /** True until the first stream is attached, later in the same turn of the event loop. */
   isNew: boolean;
 }
 
-/** Since when nothing has been taken of it. */
+/** Returns the monotonic time at which the dump was last read. */
 function sinceMs({ stream, idleSinceMs }: KeptCopy): number {
   return stream?.takenMs ?? idleSinceMs;
 }
@@ -78,9 +86,10 @@ export class BackupRoutes {
     this.#outlivedBytesMax = outlivedBytesMax;
   }
 
-  // ------------------------------------------------------------------------------------------- copies
+  // --------------------------------------------------------------------------------------------
+  // dumps
 
-  /** Answers GET …/copy. Rejects with RequestError. */
+  /** Handles `GET …/copy`. Rejects with `RequestError`. */
   async copy(request: Request, service: NodeService, client: Client): Promise<Response> {
     const { path, query } = splitUrl(request.url);
     const parameters = parseQuery(query, ["want", "copy", "after64", "leaderless"]);
@@ -90,7 +99,7 @@ export class BackupRoutes {
     const wish = wishOf(parameters);
     const name = parameters.get("copy");
     if (name === undefined && wish.after !== undefined) {
-      throw new RequestError("invalid-parameter", "after64 goes on with a copy: name it");
+      throw new RequestError("invalid-parameter", "after64 requires the copy parameter");
     }
     const mayBeOld = name === undefined && wish.want === "records" &&
       !request.headers.has(BLOCK_TYPES_HEADER);
@@ -106,7 +115,10 @@ export class BackupRoutes {
   #kept(name: string, partition: PartitionId): KeptCopy | Response {
     const kept = this.#copies.get(name);
     if (kept?.source.partition === partition) return kept;
-    return problem("history-gone", "This node does not keep that copy any more: begin anew");
+    return problem(
+      "history-gone",
+      "Cannot resume the copy: it is no longer available. Start a new copy",
+    );
   }
 
   async #begin(
@@ -117,19 +129,25 @@ export class BackupRoutes {
   ): Promise<KeptCopy | Response> {
     const { clock } = this.#options;
     if (!this.#hasRoom()) {
-      return problem("overloaded", "This node is making as many copies as it may");
+      return problem(
+        "overloaded",
+        "Cannot start a copy: too many copies are in progress on this node",
+      );
     }
     const frozen = isLeaderless
       ? service.salvagePartition(partition)
       : await service.freezePartition(partition, options);
     if (!frozen.ok) return failureResponse(frozen, "", false);
-    // Other copies may have been made in the meantime.
+    // Other dumps may have started during the await.
     if (!this.#hasRoom()) {
       frozen.state.records.release();
-      return problem("overloaded", "This node is making as many copies as it may");
+      return problem(
+        "overloaded",
+        "Cannot start a copy: too many copies are in progress on this node",
+      );
     }
     const { nodeId, appliedIndex, state } = frozen;
-    // Never given twice, not after a restart either, so that an old name can't find another copy.
+    // The name is unique across restarts, so a stale name cannot resume a different dump.
     const copy = `${Math.floor(clock.wallMs()).toString(36)}-${appliedIndex}-${++this.#count}`;
     const kept: KeptCopy = {
       source: { partition, nodeId, copy, applied: appliedIndex, state },
@@ -143,7 +161,10 @@ export class BackupRoutes {
     return kept;
   }
 
-  /** If there are too many, drops the copy of which nothing has been taken for longest, if that is a while. */
+  /**
+   * Reports whether another dump may start. At the limit, evicts the least recently read dump that
+   * has no stream or whose stream has stalled for `ANSWER_YIELDS_MS`.
+   */
   #hasRoom(): boolean {
     if (this.#copies.size < PARTITION_COPIES_MAX) return true;
     const latestMs = this.#options.clock.monotonicMs() - ANSWER_YIELDS_MS;
@@ -153,19 +174,19 @@ export class BackupRoutes {
     if (oldest === undefined) return false;
     this.#release(
       oldest,
-      "other clients wait to make copies, and this one takes nothing of its own",
+      "the copy was not being read, and other clients are waiting to start copies",
     );
     return true;
   }
 
-  /** Ends a copy: what is there for it alone may be used again. */
+  /** Aborts the dump's stream and releases its frozen state. */
   #release({ source, stream }: KeptCopy, reason: string): void {
     stream?.cut(reason);
     this.#copies.delete(source.copy);
     source.state.records.release();
   }
 
-  /** Ends the largest copies until the rest hold no more than they may. */
+  /** Releases the largest dumps until the memory that only dumps retain is within the limit. */
   #boundMemory(): void {
     const sizes = [...this.#copies.values()]
       .map((kept) => ({ kept, sizeBytes: kept.source.state.records.outlivedBytes }))
@@ -173,7 +194,10 @@ export class BackupRoutes {
     let sum = sizes.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
     for (const { kept, sizeBytes } of sizes) {
       if (sum <= this.#outlivedBytesMax) return;
-      this.#release(kept, "the partition changed so much that the copy took too much memory");
+      this.#release(
+        kept,
+        "the copy retained too much memory because the partition changed heavily",
+      );
       sum -= sizeBytes;
     }
   }
@@ -181,8 +205,8 @@ export class BackupRoutes {
   #answer(kept: KeptCopy, wish: CopyQuery, probe: Probe | undefined): Response {
     const { clock, log } = this.#options;
     const { source } = kept;
-    // A client that asks again has lost its connection, even if this node has not noticed.
-    kept.stream?.cut("the copy is read by another request");
+    // A client that resumes has lost its previous connection, even if this node has not noticed.
+    kept.stream?.cut("the copy was resumed by another request");
     const blocks = copyBlocks(source, { ...wish, probes: probe !== undefined });
     const stream: CopyStream = new CopyStream(clock, log, blocks, this.#isBusy, (isWhole) => {
       if (kept.stream !== stream) return;
@@ -195,7 +219,9 @@ export class BackupRoutes {
     return blocksResponse(stream.stream, source.partition, source.applied);
   }
 
-  /** Whether clients have asked this node for anything but copies within the last second. */
+  /**
+   * Reports whether the node received a client request other than a dump within the last second.
+   */
   readonly #isBusy = (): boolean => {
     const { clock, service: { meters } } = this.#options;
     const nowMs = clock.monotonicMs();
@@ -206,7 +232,7 @@ export class BackupRoutes {
     return nowMs - this.#busyMs < BUSY_MS;
   };
 
-  /** Drops idle copies, as long as there are copies. */
+  /** Starts the periodic sweep of idle dumps, which runs as long as any dump exists. */
   #watch(): void {
     const { clock, service } = this.#options;
     if (this.#timer !== undefined) return;
@@ -215,10 +241,10 @@ export class BackupRoutes {
       const nowMs = clock.monotonicMs();
       for (const kept of [...this.#copies.values()]) {
         const idleMs = nowMs - sinceMs(kept);
-        // The client may ask for the rest later.
+        // Abort a stalled stream but keep the dump, so that the client can resume.
         if (kept.stream !== undefined) {
           if (idleMs < ANSWER_STALLED_MS_MAX) continue;
-          kept.stream.cut("nothing was taken of the copy for too long");
+          kept.stream.cut("the client stopped reading the copy");
         } else if (idleMs >= (kept.isTaken ? COPY_TAKEN_MS_MAX : COPY_IDLE_MS_MAX)) {
           this.#release(kept, "");
         }
@@ -244,7 +270,7 @@ export class BackupRoutes {
 
   // ------------------------------------------------------------------------------------------ changes
 
-  /** Answers GET …/changes. Rejects with RequestError. */
+  /** Handles `GET …/changes`. Rejects with `RequestError`. */
   async changes(request: Request, service: NodeService): Promise<Response> {
     const { path, query } = splitUrl(request.url);
     const parameters = parseQuery(query, ["after"]);
@@ -277,9 +303,10 @@ export class BackupRoutes {
     return blocksResponse(encodeBlock(block), partition);
   }
 
-  // ------------------------------------------------------------------------------------------- moment
+  // ----------------------------------------------------------------------------------- consistent
+  // cut
 
-  /** Answers GET /cluster/moment. Rejects with RequestError. */
+  /** Handles `GET /cluster/moment`. Rejects with `RequestError`. */
   async moment(request: Request, service: NodeService): Promise<Response> {
     parseQuery(splitUrl(request.url).query, []);
     const found = await service.findMoment(this.#requestOptions(request));
@@ -296,7 +323,7 @@ export class BackupRoutes {
 
   #requestOptions(request: Request): RequestOptions {
     const headers = new RequestHeaders(request.headers);
-    forwardMode(headers.forward); // a copy is always made by the asked node
+    forwardMode(headers.forward); // validation only: the receiving node makes the dump
     const timeoutMs = timeoutMsOf(headers.timeoutMs, this.#options.requestTimeoutMs);
     return { forward: "forward", timeoutMs };
   }
@@ -313,13 +340,13 @@ export class BackupRoutes {
 function wishOf(parameters: ReadonlyMap<string, string>): CopyQuery {
   const want = parameters.get("want") ?? "records";
   if (want !== "records" && want !== "hash") {
-    throw new RequestError("invalid-parameter", `want=${want}: it takes records or hash`);
+    throw new RequestError("invalid-parameter", `want=${want}: must be records or hash`);
   }
   const after64 = parameters.get("after64");
   if (after64 === undefined) return { want };
   const after = decodeBase64Url(after64);
   if (after === undefined) {
-    throw new RequestError("invalid-parameter", "after64 is no base64url");
+    throw new RequestError("invalid-parameter", "after64 is not valid base64url");
   }
   return { want, after };
 }
@@ -333,14 +360,14 @@ function positionOf(text: string | undefined): WatchPosition {
   }
   throw new RequestError(
     "invalid-parameter",
-    "after takes a revision, or a revision and a place within it: 1200 or 1200.3",
+    "after must be a revision with an optional sub-index, such as 1200 or 1200.3",
   );
 }
 
 function blocksResponse(body: BodyInit, partition: PartitionId, applied?: number): Response {
   const headers: Record<string, string> = {
     "content-type": BLOCKS_TYPE,
-    // Otherwise the server might compress the blocks, and hold them back.
+    // `no-transform` keeps the server from compressing, and therefore buffering, the blocks.
     "cache-control": "no-store, no-transform",
     "pontoon-partition": String(partition),
   };

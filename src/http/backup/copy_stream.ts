@@ -1,19 +1,24 @@
-// One stream of a partition's copy: makes block after block as the client reads them, and takes only a small part of
-// the event loop's time. Owns the pace; does not know what the blocks hold.
+// Pull-based, throttled stream of a partition dump. Blocks are generated as the client reads them,
+// with pauses that limit the dump's share of event loop time. The content of the blocks is opaque
+// here.
 
 import { type Block, BlockType, encodeBlock } from "../../backup/mod.ts";
 import type { Clock, Log } from "../../platform/ports.ts";
 
-/** Pause for each ms of work, ms: a copy takes a tenth of the event loop at most while clients want something, */
+/**
+ * Pause per millisecond of work while the node serves clients: a dump gets at most 10% of the time.
+ */
 const PAUSE_RATIO = 9;
-/** and half of it otherwise. */
+/** Pause per millisecond of work on an idle node: a dump gets at most 50% of the time. */
 const PAUSE_RATIO_IDLE = 1;
-/** Shorter pauses are added up. */
+/** Minimum pause. Shorter pauses accumulate until they reach it. */
 const PAUSE_MS_MIN = 1;
-/** After this many steps without a pause, other work that is ready goes first. */
+/** Number of steps without a pause after which the stream yields to the event loop. */
 const STEPS_AT_ONCE = 8;
 
-/** A pause after the first `Items` block. A client that cannot read the block hangs up meanwhile. */
+/**
+ * A pause after the first `Items` block, during which a client that cannot parse it disconnects.
+ */
 export interface Probe {
   readonly pauseMs: number;
   onHangUp(): void;
@@ -33,12 +38,12 @@ export class CopyStream {
   #probe: Probe | undefined;
   /** Whether the probe's block is the last one that was sent. */
   #isProbing = false;
-  /** Monotonic time at which the client last read something. */
+  /** Monotonic time at which the stream last made progress. */
   takenMs: number;
 
   /**
-   * `isBusy`: whether clients ask for anything else. `onEnd` runs once, when no more blocks will be asked for; it is told
-   * whether all were taken.
+   * `isBusy` reports whether the node is serving other requests. `onEnd` is called once when the
+   * stream ends, with true if the client read every block.
    */
   constructor(
     clock: Clock,
@@ -55,7 +60,7 @@ export class CopyStream {
     this.#blocks = blocks;
     this.#onEnd = onEnd;
     this.takenMs = clock.monotonicMs();
-    // No block is made before the connection asks for it.
+    // With a high-water mark of 0, no block is generated until the connection pulls it.
     this.stream = new ReadableStream({
       start: (controller) => void (this.#controller = controller),
       pull: (controller) => this.#pull(controller),
@@ -66,7 +71,7 @@ export class CopyStream {
     }, { highWaterMark: 0 });
   }
 
-  /** Ends it early; the client sees a broken answer. */
+  /** Aborts the stream. The client sees a truncated response. */
   cut(reason: string): void {
     if (this.#over) return;
     this.#controller?.error(new Error(reason));
@@ -87,12 +92,12 @@ export class CopyStream {
       controller.close();
       this.#end(true);
     } catch (error) {
-      this.#log.log("error", "copy of a partition failed", { error: String(error) });
+      this.#log.log("error", "failed to stream partition copy", { error: String(error) });
       this.cut("the copy failed");
     }
   }
 
-  /** The next block; undefined at the end. */
+  /** Returns the next block, or undefined at the end. */
   async #next(): Promise<Block | undefined> {
     for (;;) {
       await this.#pause();

@@ -1,10 +1,11 @@
-// Detects a `kv backup` that predates long values, so that it can be told to upgrade.
+// Detects a `kv backup` that predates large collections, in order to return an upgrade hint.
 //
-// Such a tool treats an `Items` block as damage, hangs up and starts the copy again, for ever. Its
-// requests are identical to those of later tools that read the block but send no
-// `Pontoon-Block-Types` header, so only its behaviour gives it away. When a client starts the same
-// copy twice in a short time, the node sends an empty `Items` block and pauses. If the client hangs
-// up during the pause, its next attempt is rejected, once. Any other client loses only the pause.
+// Such a tool treats an `Items` block as corruption, disconnects and restarts the dump
+// indefinitely. Its requests are identical to those of later tools that can read the block but send
+// no `Pontoon-Block-Types` header, so only its behaviour identifies it. When a client starts the
+// same dump twice in a short time, the node sends an empty `Items` block and pauses. If the client
+// disconnects during the pause, its next attempt is rejected, once. Any other client loses only the
+// pause.
 
 import type { PartitionId } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
@@ -13,11 +14,13 @@ import type { Probe } from "./copy_stream.ts";
 export const UPGRADE_ADVICE =
   "This kv is too old to back up large Redis collections: upgrade kv to the cluster's version";
 
-/** How long an attempt is remembered. The tool asks every replica in turn between two attempts. */
+/**
+ * Time for which an attempt is remembered. The tool tries every other replica between two attempts.
+ */
 const ATTEMPT_MS_MAX = 60_000;
-/** Attempts that are remembered. Beyond it the oldest is forgotten. */
+/** Maximum number of remembered attempts. The oldest is evicted first. */
 const ATTEMPTS_MAX = 4096;
-/** Time for the probe to reach the client, and for its hang-up to come back. */
+/** Time allowed for the probe to reach the client and for its disconnect to be noticed. */
 const PROBE_PAUSE_MS = 1000;
 
 interface Attempt {
@@ -34,7 +37,7 @@ export class OldBackupTools {
     this.#clock = clock;
   }
 
-  /** Records that `client` starts a copy. Returns whether to refuse it, or the probe to send. */
+  /** Records that `client` starts a dump. Returns "refuse", the probe to send, or undefined. */
   begin(client: string, partition: PartitionId): "refuse" | Probe | undefined {
     const name = `${partition} ${client}`;
     const beganMs = this.#clock.monotonicMs();

@@ -1,4 +1,4 @@
-// The routes for backups in the OpenAPI document; their requests are validated in backup_routes.ts.
+// OpenAPI descriptions of the backup routes. `backup_routes.ts` validates the requests.
 
 import { z } from "@hono/zod-openapi";
 import type { RouteDescription } from "../description/checked_route.ts";
@@ -13,39 +13,45 @@ const params = z.object({ partition: z.int().min(1) });
 const headers = z.object({ ...RoutingHeaders });
 const problems = {
   400: problemResponse("The request is malformed."),
-  404: problemResponse("There is no such data partition."),
-  503: problemResponse("Not now: no leader, or as many copies as this node may make."),
+  404: problemResponse("The data partition does not exist."),
+  503: problemResponse(
+    "The partition has no leader, or too many copies are in progress on this node.",
+  ),
 };
 
 export const backupDescriptions = {
   copy: {
     description:
-      "Frozen at an index that covers everything acknowledged before the request, then streamed in key order " +
-      "while writes go on: begin (index, partition time), records, end (content and state hash). It " +
-      "needs a token for all keys. A stream that broke off is taken up by `copy`, named in its first " +
-      "block, and `after64`, the last key that arrived, for a minute.",
+      "Freezes the partition at an index that includes every write acknowledged before the request, " +
+      "and streams it in key order while writes continue: a begin block (index, partition time), " +
+      "record blocks, and an end block (content and state hashes). Requires a token for all keys. " +
+      "An interrupted stream can be resumed for one minute by passing `copy`, the name in the first " +
+      "block, and `after64`, the last key received.",
     request: {
       params,
       query: z.object({
         want: z.enum(["records", "hash"]).optional().openapi({
-          description: "hash: beginning and end only. Default records.",
+          description: "`hash` returns only the begin and end blocks. Default: `records`.",
         }),
         leaderless: z.boolean().optional().openapi({
-          description: "Of a partition without a leader: as this node has it. For kv recover.",
+          description:
+            "Copies the local replica of a partition that has no leader. Used by `kv recover`.",
         }),
-        copy: z.string().optional().openapi({ description: "Go on with this copy." }),
+        copy: z.string().optional().openapi({ description: "Name of the copy to resume." }),
         after64: z.string().optional().openapi({
-          description: "With copy: after this key, in base64url.",
+          description: "Key after which to resume, in base64url. Requires `copy`.",
         }),
       }),
       headers,
     },
     responses: {
-      200: blocks("The blocks; their layout is in docs/internals/formats/backup.md."),
+      200: blocks("A stream of blocks, as specified in docs/internals/formats/backup.md."),
       ...problems,
-      409: problemResponse("leaderless: the partition has a leader."),
-      410: problemResponse("The copy is not kept any more."),
-      421: problemResponse("This node holds no whole replica; `leader` may be told."),
+      409: problemResponse("`leaderless` was set, but the partition has a leader."),
+      410: problemResponse("The copy is no longer available."),
+      421: problemResponse(
+        "This node has no healthy replica. `leader` names the leader, if known.",
+      ),
     },
   },
   changes: {
@@ -53,26 +59,26 @@ export const backupDescriptions = {
       params,
       query: z.object({
         after: z.string().openapi({
-          description: "A revision, or a revision and a place within it: `1200.3`.",
+          description: "A revision with an optional sub-index, such as `1200` or `1200.3`.",
         }),
       }),
       headers,
     },
     responses: {
-      200: blocks("One block: the changes there are by now, up to about a MiB of them."),
+      200: blocks("One block with the available changes, up to about 1 MiB."),
       ...problems,
-      410: problemResponse("history-gone: some of them are no longer kept."),
+      410: problemResponse("history-gone: some of the changes are no longer retained."),
     },
   },
   moment: {
     description:
-      "A moment between two writes or transactions: no transaction over several partitions is half done in it, and " +
-      "all is in that was acknowledged before the request. Writes wait meanwhile, for some ms as a rule. It needs a " +
-      "token for all keys.",
+      "Finds a consistent cut: one log index per partition, such that no cross-partition transaction " +
+      "is partly applied and every write acknowledged before the request is included. Writes are " +
+      "paused during the search, usually for a few milliseconds. Requires a token for all keys.",
     request: { headers },
     responses: {
       200: {
-        description: "The index of each partition's log, and its time there.",
+        description: "The applied index and partition time of each partition at the cut.",
         content: {
           "application/json": {
             schema: z.object({
@@ -84,9 +90,9 @@ export const backupDescriptions = {
         },
       },
       400: problems[400],
-      409: problemResponse("feature-level: not every node knows how."),
+      409: problemResponse("feature-level: not every node supports consistent cuts yet."),
       503: problemResponse(
-        "A partition has no leader, or writes and transactions never came to an end in time.",
+        "A partition has no leader, or in-flight writes and transactions did not finish in time.",
       ),
     },
   },

@@ -1,5 +1,8 @@
-// The gets of a batch, read a window at a time: as many together as their records may hold. Keys of one partition are
-// read by one request, where they stand if that is on this node.
+// Executes the gets of a batch in memory-bounded windows.
+//
+// The window halves when its records exceed the size limit and doubles after each success. Within a
+// window, each partition gets one multi-get, which reads local records in place without copying
+// them.
 
 import type { PartitionId } from "../../base/ids.ts";
 import type { Failure, NodeService, ReadAnswer, RequestOptions } from "../../node/service.ts";
@@ -16,7 +19,9 @@ export class BatchReads {
   #releases: (() => void)[] = [];
   #isOver = false;
 
-  /** `onFault` tells the client of a read that was rejected. */
+  /**
+   * `onFault` converts an unexpected exception from a read to the failure returned to the client.
+   */
   constructor(
     service: NodeService,
     options: RequestOptions,
@@ -30,7 +35,7 @@ export class BatchReads {
     this.#count = keys.length;
   }
 
-  /** The answers to all keys, if they fit `sizeBytesMax`. */
+  /** Reads all keys together. Returns undefined if the results exceed `sizeBytesMax`. */
   async whole(sizeBytesMax: number): Promise<readonly (ReadAnswer | Failure)[] | undefined> {
     if (this.#keys.length === 0) return [];
     const answers = await this.#together(this.#keys, sizeBytesMax);
@@ -45,8 +50,8 @@ export class BatchReads {
   }
 
   /**
-   * The answers to the next keys, in order: what fits `sizeBytesMax`, one at least. The records of the last call must not
-   * be looked at any more.
+   * Reads the next window in order: as many keys as fit `sizeBytesMax`, but at least one.
+   * Invalidates the records returned by the previous call.
    */
   async next(sizeBytesMax: number): Promise<readonly (ReadAnswer | Failure)[]> {
     this.#release();
@@ -64,7 +69,7 @@ export class BatchReads {
     }
   }
 
-  /** No record is looked at any more, nor will be. */
+  /** Releases all records, including those of reads that are still in flight. */
   end(): void {
     this.#isOver = true;
     this.#release();

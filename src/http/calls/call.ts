@@ -1,5 +1,5 @@
-// One call out of a line (calls_route.ts), checked, and what it is answered. A call means what a request of its own with
-// the same method, target, headers and body would mean.
+// Parsing and result types for a single call in a `POST /calls` batch (see `calls_route.ts`). A
+// call means the same as a separate HTTP request with the same method, target, headers and body.
 
 import { bytesFromLatin1 } from "../../base/bytes.ts";
 import { REQUEST_TIMEOUT_MS_MAX } from "../../base/limits.ts";
@@ -15,16 +15,16 @@ import { RequestHeaders } from "../request_headers.ts";
 import type { RouteHost } from "../route.ts";
 import type { CallGate } from "../route_target.ts";
 
-/** What all calls of a request have in common. */
+/** Context shared by all calls of one HTTP request. */
 export interface CallParts {
   readonly host: RouteHost;
   readonly gate: CallGate;
-  /** The request that brought them. */
+  /** The enclosing `POST /calls` request. */
   readonly request: Request;
   readonly client: Client;
 }
 
-/** A write's place in the session that its line names. */
+/** A write's sequence number and acknowledgement in the batch's session. */
 interface CallPlace {
   readonly sequence: number;
   readonly acknowledgedThrough: number;
@@ -37,23 +37,23 @@ export interface Call {
   readonly timeoutMs: number;
   readonly place: CallPlace | undefined;
   readonly body: string | Uint8Array<ArrayBuffer> | undefined;
-  /** Undefined: it brings none. */
+  /** Parsed headers, or undefined if the call has none. */
   readonly headers: RequestHeaders | undefined;
-  /** The same as they came. */
+  /** The headers as received. */
   readonly headersGiven: Readonly<Record<string, string>> | undefined;
 }
 
 export interface CallAnswer {
   readonly status: number;
-  /** The log index that it shows, 0 if none. */
+  /** Applied log index that the result reflects, or 0 if there is none. */
   readonly applied: number;
-  /** A JSON document. */
+  /** Response body, as JSON. */
   readonly text: string;
-  /** Seconds. */
+  /** `Retry-After` value in seconds. */
   readonly retryAfter?: number | undefined;
 }
 
-/** Only a request of its own can carry the answer. */
+/** Status 0: the response does not fit in a batch, so the client must send a separate request. */
 export const ALONE: CallAnswer = { status: 0, applied: 0, text: "null" };
 
 function headersOf(given: Readonly<Record<string, string>>): RequestHeaders {
@@ -63,7 +63,7 @@ function headersOf(given: Readonly<Record<string, string>>): RequestHeaders {
 function refuse(what: string): never {
   throw new RequestError(
     "invalid-body",
-    `A call is [METHOD,TARGET,TIMEOUT_MS,SEQUENCE,ACKNOWLEDGED,BODY,HEADERS]: ${what}`,
+    `A call must be [METHOD,TARGET,TIMEOUT_MS,SEQUENCE,ACKNOWLEDGED,BODY,HEADERS]: ${what}`,
   );
 }
 
@@ -71,22 +71,22 @@ function isWhole(value: unknown, min: number, max: number): value is number {
   return Number.isSafeInteger(value) && value as number >= min && value as number <= max;
 }
 
-/** Throws RequestError. */
+/** Validates and parses one call. Throws `RequestError`. */
 export function callOf(given: unknown): Call {
-  if (!Array.isArray(given)) refuse("it is no list");
+  if (!Array.isArray(given)) refuse("it is not an array");
   const [method, target, timeoutMs, sequence = 0, acknowledgedThrough = 0, body, headers] = given;
   if (typeof method !== "string" || typeof target !== "string" || !target.startsWith("/")) {
-    refuse("METHOD is a word, TARGET a path that begins with /");
+    refuse("METHOD must be a string, and TARGET a path that starts with /");
   }
   if (!isWhole(timeoutMs, 1, REQUEST_TIMEOUT_MS_MAX)) {
-    refuse(`TIMEOUT_MS is 1 to ${REQUEST_TIMEOUT_MS_MAX}`);
+    refuse(`TIMEOUT_MS must be 1 to ${REQUEST_TIMEOUT_MS_MAX}`);
   }
   const sequences = Number.MAX_SAFE_INTEGER;
   if (!isWhole(sequence, 0, sequences) || !isWhole(acknowledgedThrough, 0, sequences)) {
-    refuse("SEQUENCE and ACKNOWLEDGED are whole numbers, 0 for a read");
+    refuse("SEQUENCE and ACKNOWLEDGED must be non-negative integers, 0 for a read");
   }
   if (headers !== undefined && !isHeaders(headers)) {
-    refuse("HEADERS are texts by name in lower case");
+    refuse("HEADERS must map lower-case names to strings");
   }
   const mark = target.indexOf("?");
   return {
@@ -113,9 +113,9 @@ function bodyOf(body: unknown): Call["body"] {
   try {
     if (typeof base64 === "string") return bytesFromLatin1(atob(base64));
   } catch {
-    // No base64.
+    // Invalid base64 is rejected below.
   }
-  refuse('BODY is a text, or bytes as {"base64":…}');
+  refuse('BODY must be a string, or bytes as {"base64":…}');
 }
 
 export function problemAnswer(

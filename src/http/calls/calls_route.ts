@@ -1,5 +1,11 @@
-// POST /calls: calls of one client that travel together, in lines, answered in lines as they are decided. The request may
-// stay open for further lines. Owns its two bodies: it must never read on from a client that does not take its answers.
+// Handles `POST /calls`, the SDK's multiplexed batch protocol over NDJSON.
+//
+// Each request line is a batch of calls, and each response line carries results of one batch as
+// they complete. A request with `Content-Length` holds a single batch. Without it, the request is a
+// full-duplex stream that stays open for further batches.
+//
+// Backpressure: the node stops reading while the client has too many unread results or unfinished
+// batches.
 
 import { CALLS_LINE_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import type { LongAnswer } from "../../node/answers.ts";
@@ -15,18 +21,21 @@ import { checkDepth, checkValueCount, mayHaveTooManyValues } from "../json/docum
 import { utf8Bytes } from "../../base/bytes.ts";
 
 const LINES_TYPE: ResponseInit = { headers: { "content-type": "application/x-ndjson" } };
-/** The first line of an open request: nothing holds it back on its way. */
+/** First response line of a stream. It shows the client that no proxy is buffering the response. */
 const GREETING = '{"line":0,"answers":[]}\n';
-/** Characters of answers that a client has not taken: from there on, nothing more is read from it. */
+/** Length of unread results, in characters, at which the node stops reading from the client. */
 const UNREAD_LENGTH_MAX = 1024 * 1024;
-/** Characters of lines without all their answers: from there on, too. Some calls wait for minutes, and hold up no other. */
+/**
+ * Total length of unfinished batches, in characters, at which the node stops reading from the
+ * client. It is large so that calls that wait for minutes do not block other calls.
+ */
 const OPEN_LENGTH_MAX = 16 * 1024 * 1024;
-/** A line that has no answer to some call after this long is held up. */
+/** Age at which an unfinished batch counts as stalled. */
 const HELD_UP_MS = 250;
-/** What a line costs beside its text. */
+/** Fixed overhead charged per batch, in addition to its length. */
 const LINE_LENGTH_MIN = 1024;
 
-/** Rejects with RequestError. */
+/** Handles `POST /calls`. Rejects with `RequestError`. */
 export async function handleCalls(
   request: Request,
   host: RouteHost,
@@ -59,26 +68,29 @@ function checkLineLength(line: string): void {
 class Exchange {
   readonly #parts: CallParts;
   #out: LongAnswer | undefined;
-  /** Answers that the client has not taken, and their length. */
+  /** Response lines that the client has not read yet, and their total length. */
   readonly #texts: string[] = [];
   #length = 0;
-  /** Lines that are not answered in full, by when they began, and their length. */
+  /** Unfinished batches, oldest first, and their total length. */
   readonly #open = new Set<{ readonly sinceMs: number }>();
   #openLength = 0;
-  /** No further line comes. */
+  /** Whether the request body has ended. */
   #isLast = false;
   #isOver = false;
-  /** Something has changed that the reader of lines waits for, or the writer of answers. */
+  /** Callbacks that wake the request reader and the response writer. */
   #wake = () => {};
   #wakeWriter = () => {};
-  /** Ends the request's body. */
+  /** Cancels reading of the request body. */
   #stop = () => {};
 
   constructor(parts: CallParts) {
     this.#parts = parts;
   }
 
-  /** Answers one line; at once, if all of it is decided together. Throws RequestError. */
+  /**
+   * Executes a single batch. The response is streamed unless all results are flushed together.
+   * Rejects with `RequestError`.
+   */
   answer(line: string): Promise<Response> {
     this.#isLast = true;
     return new Promise((resolve, reject) => {
@@ -90,7 +102,7 @@ class Exchange {
     });
   }
 
-  /** Answers lines for as long as the client sends some, or until the node stops. */
+  /** Executes batches until the client ends the request or the node stops. */
   open(): Response {
     const stream = this.#stream();
     this.#say(GREETING);
@@ -148,7 +160,7 @@ class Exchange {
       }
       if (rest !== "") await this.#begin(rest, new TimeSlices(clock), say);
     } catch (error) {
-      // Nothing after this line is read. The client is told why, and its later calls stay unanswered.
+      // Report the error and stop reading. Calls after this line get no result.
       const response = errorResponse(error, "POST", log);
       if (error instanceof RequestError) {
         this.#parts.gate.countMalformed();
@@ -161,7 +173,7 @@ class Exchange {
     this.#wakeWriter();
   }
 
-  /** Resolves when more may be read. */
+  /** Resolves when backpressure allows more of the request to be read. */
   async #room(): Promise<void> {
     while (
       !this.#isOver &&
@@ -176,7 +188,7 @@ class Exchange {
     return oldest !== undefined && nowMs - oldest.sinceMs > HELD_UP_MS;
   };
 
-  /** Resolves when all calls of the line have begun. Rejects with RequestError if it is malformed. */
+  /** Starts all calls of a batch. Rejects with `RequestError` if the batch is malformed. */
   async #begin(
     text: string,
     slices: TimeSlices,
@@ -188,7 +200,7 @@ class Exchange {
     try {
       document = JSON.parse(text);
     } catch (cause) {
-      throw new RequestError("invalid-json", `The body is no JSON: ${(cause as Error).message}`);
+      throw new RequestError("invalid-json", `The body is not JSON: ${(cause as Error).message}`);
     }
     checkDepth(document);
     const length = LINE_LENGTH_MIN + text.length;

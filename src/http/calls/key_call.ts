@@ -1,5 +1,5 @@
-// Reads and writes of keys among calls that travel together: the same as KeyRoutes does, without a Request and a Response
-// for each, which would cost more than the work itself.
+// Fast path for single-key GET, PUT and DELETE calls in a `POST /calls` batch. It behaves like
+// `KeyRoutes`, but creates no `Request` and `Response`, which would cost more than the operation.
 
 import { Slab } from "../../base/codec.ts";
 import type { Operation } from "../../node/meters.ts";
@@ -30,24 +30,30 @@ import { consistencyOf } from "../staleness.ts";
 import { recordJson, storedContentType, TEXT_TYPE } from "../value_format.ts";
 import { ALONE, type Call, type CallAnswer, type CallParts, problemAnswer } from "./call.ts";
 
-/** Longer values are answered alone: others would wait for them. */
+/**
+ * Largest value returned in a batch. A larger value would delay other results, so the client must
+ * fetch it with a separate request.
+ */
 const VALUE_SIZE_BYTES_MAX = 64 * 1024;
-/** Headers that are heeded here. With another one, the call takes the way on which all are. */
+/** Headers that the fast path supports. A call with any other header takes the general path. */
 const READ_HEADERS: ReadonlySet<string> = new Set(["pontoon-min-applied"]);
 const WRITE_HEADERS: ReadonlySet<string> = new Set(["content-type", "if-match", "if-none-match"]);
 const NO_BYTES = new Uint8Array();
 const slab = new Slab();
 
-/** What is asked of a key, once it has begun. */
+/** A single-key call in flight. */
 export interface KeyCall {
   readonly key: Key;
-  /** What it counts as. */
+  /** Operation label for the request metrics. */
   readonly operation: Operation;
-  /** Rejects if the node fails to find one. */
+  /** The call's result. Rejects only on an internal error. */
   readonly answer: Promise<CallAnswer>;
 }
 
-/** Undefined if it has to go as a request of its own. `sessionId`: empty if the line names none. Throws RequestError. */
+/**
+ * Starts a call on the fast path, or returns undefined if it needs the general path. `sessionId` is
+ * empty if the batch has no session. Throws `RequestError`.
+ */
 export function beginKeyCall(
   { host, gate, client }: CallParts,
   sessionId: string,
@@ -108,7 +114,7 @@ function putOf(
   const ttlMs = ttlMsOf(parameters.get("ttl"));
   const value = typeof body === "string" ? slab.utf8(body) : body;
   if (value.length > service.valueSizeBytesMax) return undefined;
-  // A text is UTF-8, whatever it says.
+  // A string body is always valid UTF-8, so the content type needs no detection.
   const contentType = headers === undefined && typeof body === "string"
     ? TEXT_TYPE
     : storedContentType(headers?.contentType ?? null, value);
@@ -122,7 +128,7 @@ function readAnswer(answer: ReadAnswer | Failure): CallAnswer {
     return problemAnswer("not-found", "There is no such key", undefined, appliedIndex);
   }
   const { value } = record;
-  // Compressed ones are long.
+  // Compressed values count as large.
   if (typeof value !== "string" || value.length > VALUE_SIZE_BYTES_MAX) return ALONE;
   return { status: 200, applied: appliedIndex, text: recordJson(record, timeMs) };
 }

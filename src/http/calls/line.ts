@@ -1,5 +1,6 @@
-// A line of calls: begins all of them, and answers in as few pieces as their times allow. Each call is allowed, counted
-// and answered as if it had come by itself.
+// Executes one batch ("line") of `POST /calls`: starts all its calls and coalesces their results
+// into few response lines. Each call is authorized, rate-limited and counted as if it were a
+// separate request.
 
 import { utf8Bytes } from "../../base/bytes.ts";
 import type { RequestOptions } from "../../node/service.ts";
@@ -12,21 +13,23 @@ import { ALONE, type Call, type CallAnswer, callOf, type CallParts } from "./cal
 import { beginKeyCall, type KeyCall } from "./key_call.ts";
 
 /**
- * What is answered waits for the others as long again as the first answer took, and at least this long: slow ones hold up
- * no other, and what comes together goes together. It waits no longer than that where calls are known to be held up, as
- * those to a partition without quorum are: they would delay each of their neighbours.
+ * Minimum time for which a result lingers to be sent with others.
+ *
+ * A result lingers for as long as the batch has run so far, so results that complete together are
+ * sent together and a slow call at most doubles the latency of the others. While an earlier batch
+ * is stalled, for example on a partition without a quorum, only this minimum applies.
  */
 const GATHER_MS_MIN = 2;
-/** Characters of answers that wait for no more. */
+/** Length of buffered results, in characters, above which they are flushed immediately. */
 const ANSWER_LENGTH_MAX = 256 * 1024;
-/** The calls that begin in one turn. Their answers are often built in one turn, too. */
+/** Maximum calls started per event loop turn. Their results are often built in one turn too. */
 const CALLS_PER_TURN_MAX = 256;
 const SESSION = /^[0-9a-f]{32}$/;
 const METHODS_WITH_BODY: ReadonlySet<string> = new Set(["PUT", "POST"]);
 
-/** Of a line of calls, as JSON has it. */
+/** A batch as parsed from JSON, before validation. */
 interface LineDocument {
-  /** By which the answers name it. */
+  /** Client-chosen batch ID, echoed in the response lines. */
   readonly line?: unknown;
   readonly session?: unknown;
   readonly forward?: unknown;
@@ -34,9 +37,9 @@ interface LineDocument {
 }
 
 export interface LineParts extends CallParts {
-  /** Whether calls of earlier lines are held up. */
+  /** Reports whether an earlier batch is stalled. */
   isHeldUp(nowMs: number): boolean;
-  /** Takes a piece of the answer. */
+  /** Writes a response line. `isLast` is true once every call has a result. */
   write(text: string, isLast: boolean): void;
 }
 
@@ -63,14 +66,14 @@ export class Line {
   #counted: Counted[] = [];
   #timer: TimerHandle | undefined;
 
-  /** Throws RequestError if the document is not a line of calls. */
+  /** Throws `RequestError` if `document` is not a valid batch. */
   constructor(parts: LineParts, document: unknown) {
     const { line = 0, session = "", forward = null, calls } = (document ?? {}) as LineDocument;
     const isNamed = typeof session === "string" && (session === "" || SESSION.test(session));
     if (!Array.isArray(calls) || calls.length === 0 || !isNamed || !Number.isSafeInteger(line)) {
       throw new RequestError(
         "invalid-body",
-        'It takes {"calls":[CALL…]}, "session" of 32 lower-case hex digits, and "line", a whole number',
+        'The body must be {"calls":[CALL…]}, with an optional "session" (32 lower-case hex digits) and "line" (an integer)',
       );
     }
     if (forward !== null && typeof forward !== "string") {
@@ -85,7 +88,7 @@ export class Line {
     this.#calls = calls;
   }
 
-  /** Begins the next calls, as many as one turn of the event loop takes. Returns whether any are left. */
+  /** Starts as many calls as fit in one event loop turn. Returns whether any remain. */
   beginSome(slices: TimeSlices): boolean {
     const calls = this.#calls;
     const end = Math.min(calls.length, this.#begunCount + CALLS_PER_TURN_MAX);
@@ -114,7 +117,7 @@ export class Line {
     }
   }
 
-  /** Has the call answered as a request of its own. */
+  /** General path: dispatches the call through the router as a separate request. */
   #request(place: number, call: Call): void {
     const { gate, host: { log } } = this.#parts;
     const target = call.query === "" ? call.path : `${call.path}?${call.query}`;
@@ -123,10 +126,13 @@ export class Line {
       request = this.#requestOf(call, target);
     } catch (cause) {
       const { message } = cause as Error;
-      throw new RequestError("invalid-body", `The call can't be a request of its own: ${message}`);
+      throw new RequestError("invalid-body", `The call is not a valid HTTP request: ${message}`);
     }
     if (!request.url.endsWith(target)) {
-      throw new RequestError("invalid-key", `${target} is no path that all programs read alike`);
+      throw new RequestError(
+        "invalid-key",
+        `${target} is ambiguous: URL parsers would normalize it to another path`,
+      );
     }
     Promise.resolve(gate.ask(request)).then(
       (response) => this.#take(place, response),
@@ -134,7 +140,7 @@ export class Line {
     );
   }
 
-  /** Throws TypeError for a method or headers that no request can have. */
+  /** Builds the equivalent `Request`. Throws `TypeError` if the method or headers are invalid. */
   #requestOf({ method, body, place, headersGiven, timeoutMs }: Call, target: string): Request {
     const { request, client } = this.#parts;
     const headers = new Headers(headersGiven);
@@ -175,7 +181,8 @@ export class Line {
   }
 
   #settle(place: number, { status, applied, text, retryAfter }: CallAnswer): void {
-    // JSON values may have line breaks, which would end the line: such a document goes as a text.
+    // A stored JSON value may contain newlines, which would end the line. Send such a body as a
+    // string.
     const answer = text.includes("\n")
       ? `null,${retryAfter ?? 0},${JSON.stringify(text)}`
       : retryAfter === undefined
@@ -199,7 +206,7 @@ export class Line {
     this.#parts.write(text, this.#open === 0);
   }
 
-  /** What was answered without a request of its own counts like one. */
+  /** Records metrics and slow-request logs for fast-path calls, which bypass the router. */
   #count(): void {
     const { clock, service } = this.#parts.host;
     const startedMs = this.#begunMs;

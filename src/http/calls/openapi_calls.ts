@@ -1,12 +1,14 @@
-// /calls in the OpenAPI document; call.ts and line.ts validate its requests.
+// OpenAPI description of `POST /calls`. `call.ts` and `line.ts` validate the requests.
 
 import { z } from "@hono/zod-openapi";
 import type { RouteDescription } from "../description/checked_route.ts";
 import { problemResponse } from "../keys/openapi_keys.ts";
 
 const LineSchema = z.object({
-  line: z.int().optional().openapi({ description: "By which the answers name it." }),
-  session: z.string().optional().openapi({ description: "Of its writes: 32 hex digits." }),
+  line: z.int().optional().openapi({ description: "Batch ID, echoed in the response lines." }),
+  session: z.string().optional().openapi({
+    description: "Session ID for the batch's writes: 32 hex digits.",
+  }),
   forward: z.enum(["never"]).optional(),
   calls: z.array(z.array(z.unknown())).openapi({
     description: "[METHOD, TARGET, TIMEOUT_MS, SEQUENCE, ACKNOWLEDGED, BODY, HEADERS] each.",
@@ -16,20 +18,21 @@ const LineSchema = z.object({
 const AnswersSchema = z.object({
   line: z.int(),
   answers: z.array(z.array(z.unknown())).openapi({
-    description: "[PLACE, STATUS, APPLIED, DOCUMENT, RETRY_AFTER, TEXT] each, as they are decided.",
+    description:
+      "One [INDEX, STATUS, APPLIED, BODY, RETRY_AFTER, TEXT] per call, in order of completion.",
   }),
 }).openapi("CallsAnswers");
 
 export const callsDescription: RouteDescription = {
-  description: "What the SDK speaks. Each call means what a request of its own would mean.",
+  description: "The SDK's batch protocol. Each call means the same as a separate request.",
   request: { body: { required: true, content: { "application/json": { schema: LineSchema } } } },
   responses: {
     200: {
-      description: "Lines of answers, until all calls have one.",
+      description: "Lines of results, until every call has one.",
       content: { "application/x-ndjson": { schema: AnswersSchema } },
     },
-    400: problemResponse("The line is malformed; nothing was done."),
-    413: problemResponse("The line is too long."),
+    400: problemResponse("The batch is malformed. Nothing was applied."),
+    413: problemResponse("The batch is too large."),
     415: problemResponse("The body is not application/json."),
   },
 };

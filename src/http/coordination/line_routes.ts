@@ -1,4 +1,5 @@
-// POST /lock and /election with /renew, /wait, /release and /holder below them: locks and elections by name.
+// Routes for named locks and leader elections: `POST /lock` and `POST /election`, each with
+// `/renew`, `/wait`, `/release` and `/holder`. `lines.ts` implements the algorithm.
 
 import { z } from "@hono/zod-openapi";
 import { linePrefix, placePrefix } from "../../base/lock_keys.ts";
@@ -16,37 +17,41 @@ import type { RouteHost } from "../route.ts";
 import { storedMembers, ttlLeftMs } from "../value_format.ts";
 import { type Holder, Lines } from "./lines.ts";
 
-const Name = z.string().min(1).max(255).openapi({ description: "Any text; one lock a name." });
+const Name = z.string().min(1).max(255).openapi({
+  description: "Name of the lock or election. Any string.",
+});
 const Token = z.int().min(1).openapi({
-  description: "Of this holder: greater than that of each earlier one.",
+  description: "Fencing token. It is greater than the token of every earlier holder.",
 });
 const Seconds = z.number().min(0.5).max(TTL_MS_MAX / 1000);
 
 const AcquireSchema = z.strictObject({
   name: Name,
   ttl: Seconds.default(10).openapi({
-    description: "Seconds that it is held unless it is renewed.",
+    description: "Seconds until the lock expires unless it is renewed.",
   }),
   wait: z.number().min(0).max(REQUEST_TIMEOUT_MS_MAX / 1000).default(0).openapi({
-    description: "Seconds to wait in line if another one holds it.",
+    description: "Seconds to wait in the queue if another client holds the lock.",
   }),
-  value: z.unknown().optional().openapi({ description: "JSON that others are shown." }),
+  value: z.unknown().optional().openapi({
+    description: "JSON value that other clients can read with /holder.",
+  }),
 });
 const HolderSchema = z.strictObject({ name: Name });
 const TokenSchema = z.strictObject({ name: Name, token: Token });
 const TurnSchema = z.strictObject({
-  // The place is there: its key was short enough.
+  // The queue entry already exists, so the name only has to fit in a key.
   name: z.string().min(1).max(KEY_SIZE_BYTES_MAX),
   token: Token,
   wait: z.number().min(0).max(REQUEST_TIMEOUT_MS_MAX / 1000).default(0).openapi({
-    description: "Seconds to wait for its turn.",
+    description: "Seconds to wait to reach the head of the queue.",
   }),
   leave: z.boolean().default(false).openapi({
-    description: "Whether the place is given up if the client hangs up meanwhile.",
+    description: "Whether to leave the queue if the client disconnects while waiting.",
   }),
 });
 const FrontSchema = z.object({
-  front: z.boolean().openapi({ description: "Whether no other one is ahead of it." }),
+  front: z.boolean().openapi({ description: "Whether the waiter is at the head of the queue." }),
 }).openapi("Turn");
 const HeldSchema = z.object({
   name: Name,
@@ -54,11 +59,13 @@ const HeldSchema = z.object({
   ttlMs: z.int(),
   guard: z.object({ prefix: z.string(), exists: z.literal(true) }).openapi({
     description:
-      "Holds as long as the lock is held: an `if` for transactions on keys with its {tag}.",
+      "Condition that is true while the lock is held. Use it in the `if` of transactions on keys with the same {tag}.",
   }),
 }).openapi("Held");
 const ReleasedSchema = z.object({
-  released: z.boolean().openapi({ description: "False if it had ended before." }),
+  released: z.boolean().openapi({
+    description: "False if the lock had already expired or been released.",
+  }),
 });
 const ShownSchema = z.object({
   name: Name,
@@ -70,26 +77,30 @@ const ShownSchema = z.object({
 const common = {
   400: problemResponse("The request is malformed."),
   415: problemResponse("The body is not application/json."),
-  421: problemResponse("Another node leads, and Pontoon-Forward: never forbids forwarding."),
-  429: problemResponse("Too many leases in its partition, or no outcome can be remembered."),
-  503: problemResponse("Definitely not applied."),
-  504: problemResponse("The outcome is unknown; a place that was taken ends with its time."),
+  421: problemResponse(
+    "Another node is the leader, and Pontoon-Forward: never forbids forwarding.",
+  ),
+  429: problemResponse("The partition has too many leases, or its idempotency table is full."),
+  503: problemResponse("The request was not applied."),
+  504: problemResponse(
+    "The outcome is unknown. A queue entry that was created expires with its TTL.",
+  ),
 };
 
-/** Throws RequestError. */
+/** Returns the key prefix for a named lock, election or rate limit. Throws `RequestError`. */
 export function prefixOf(kind: string, name: string): Key {
   if (name.isWellFormed()) return linePrefix(kind, name);
-  throw new RequestError("invalid-body", "name holds half a surrogate pair");
+  throw new RequestError("invalid-body", "name contains an unpaired surrogate");
 }
 
-/** The routes of one kind of line. */
+/** Creates the routes for locks or for elections. */
 export function lineRoutes(
   kind: "lock" | "election",
   { service, scope, clock, digest, requestTimeoutMs }: RouteHost,
 ) {
   const lines = new Lines(service, clock, scope);
   const path = `/${kind}`;
-  /** What a request asks for beside its document, and its answer where a write was decided otherwise. */
+  /** Returns a request's options and idempotency, and a function that renders its failures. */
   const asked = (route: string, { headers, body, client }: DocumentRequest) => {
     const options = { ...requestOptionsOf(headers, requestTimeoutMs), client };
     const identity = { method: "POST", route, key: "", details: [], contentType: "" };
@@ -110,12 +121,14 @@ export function lineRoutes(
   const acquire = schemaRoute(
     {
       description:
-        "Waiting clients stand in line. Only the token protects: a resource that refuses lower ones " +
-        "than the highest it has seen can't be harmed by a holder that was paused.",
+        "Waiting clients are served in FIFO order. Only the fencing token provides safety: a resource " +
+        "that rejects tokens lower than the highest it has seen is protected from a paused holder.",
       responses: {
         ...common,
-        200: json("It is held, for `ttlMs` from this answer on.", HeldSchema),
-        409: problemResponse("locked: another one holds it; `token` and `ttlMs` are that one's."),
+        200: json("The lock is held for `ttlMs` from this response.", HeldSchema),
+        409: problemResponse(
+          "locked: another client holds the lock. `token` and `ttlMs` describe that holder.",
+        ),
       },
     },
     AcquireSchema,
@@ -132,12 +145,15 @@ export function lineRoutes(
         case "held":
           return held(name, acquired.token, acquired.ttlMs);
         case "lost":
-          return problem("no-lease", "The place in the line has ended while it was waited for");
+          return problem(
+            "no-lease",
+            "The queue entry expired or was removed while the request was waiting",
+          );
         case "refused":
           return refused(acquired.answer);
         case "locked": {
           const members = acquired.holder && holderMembers(acquired.holder);
-          return problem("locked", "Another one holds it", { members });
+          return problem("locked", "Another client holds the lock", { members });
         }
       }
     },
@@ -148,7 +164,9 @@ export function lineRoutes(
       responses: {
         ...common,
         200: json("Done.", HeldSchema),
-        409: problemResponse("no-lease: it has ended, and may be held by another one."),
+        409: problemResponse(
+          "no-lease: the lock expired or was released, and another client may hold it.",
+        ),
       },
     },
     TokenSchema,
@@ -164,18 +182,18 @@ export function lineRoutes(
       const [lease] = result.results;
       return lease?.kind === "lease"
         ? held(name, token, lease.ttlMs)
-        : problem("no-lease", "Its key was deleted");
+        : problem("no-lease", "Cannot renew the lock: its key was deleted");
     },
   );
 
   const wait = schemaRoute(
     {
       description:
-        "For a place that was taken by a transaction, as the SDK does; it is not renewed.",
+        "Waits on a queue entry that was created by a transaction, as in the SDK. The entry is not renewed.",
       responses: {
         ...common,
-        200: json("Its turn has come, or the time is over.", FrontSchema),
-        409: problemResponse("no-lease: the place has ended."),
+        200: json("The waiter reached the head of the queue, or the wait timed out.", FrontSchema),
+        409: problemResponse("no-lease: the queue entry expired or was removed."),
       },
     },
     TurnSchema,
@@ -186,14 +204,17 @@ export function lineRoutes(
       const turn = await lines[leave ? "turnOrLeave" : "turn"](standing, wait * 1000);
       if ("ok" in turn) return refused(turn);
       return turn.kind === "lost"
-        ? problem("no-lease", "The place in the line has ended")
+        ? problem("no-lease", "The queue entry expired or was removed")
         : Response.json({ front: turn.kind === "front" });
     },
   );
 
   const release = schemaRoute(
     {
-      responses: { ...common, 200: json("The next one in line has it now.", ReleasedSchema) },
+      responses: {
+        ...common,
+        200: json("Released. The next waiter, if any, now holds the lock.", ReleasedSchema),
+      },
     },
     TokenSchema,
     KeyedHeaders,
@@ -215,8 +236,8 @@ export function lineRoutes(
     {
       responses: {
         ...common,
-        200: json("The one in front.", ShownSchema),
-        404: problemResponse("There is none."),
+        200: json("The current holder.", ShownSchema),
+        404: problemResponse("There is no holder."),
       },
     },
     HolderSchema,
@@ -224,7 +245,7 @@ export function lineRoutes(
     async ({ name }, request) => {
       const { options, refused } = asked(`${path}/holder`, request);
       const found = await lines.holder(prefixOf(kind, name), options);
-      if (found === undefined) return problem("not-found", "The line is empty");
+      if (found === undefined) return problem("not-found", "There is no holder");
       if ("ok" in found) return refused(found);
       const { record } = found;
       const value = storedMembers(record.value, record.contentType);

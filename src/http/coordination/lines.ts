@@ -1,5 +1,12 @@
-// Locks and elections for clients without the SDK: takes a place in a waiting line (base/lock_keys.ts), waits for its turn,
-// renews it, gives it up. A place is a key with a lease, whose id is the token.
+// Server-side FIFO lock recipe, as in ZooKeeper and etcd, for locks and elections over plain HTTP.
+//
+// 1. Enqueue: one transaction grants a lease and creates a leased key under the lock's prefix (see
+//    `base/lock_keys.ts`). Its revision is both the lease ID and the fencing token.
+// 2. Wait: the waiter watches only the nearest entry ahead of it, and renews its own lease.
+// 3. Hold: the entry with the lowest creation revision holds the lock.
+// 4. Release: revoking the lease deletes the entry, as does lease expiry.
+//
+// A waiter whose client disconnects is removed, so it never becomes the holder.
 
 import type { Scope } from "../../auth/mod.ts";
 import { prefixEnd } from "../../base/bytes.ts";
@@ -20,54 +27,62 @@ import type { Clock } from "../../platform/ports.ts";
 import { type PageQuery, WHOLE_REVISION } from "../../store/mod.ts";
 import type { Idempotency, Key, RecordView, TxnCommand, TxnOperation } from "../../store/types.ts";
 
-/** Renewals in a time to live, while a client waits: one may fail. */
+/** Lease renewals per TTL while a client waits, which leaves slack for one late renewal. */
 const RENEWALS = 3;
-/** Places looked at together for one ahead. */
+/** Page size when searching backwards for the preceding queue entry. */
 const NEAREST = 8;
-const STOPPING = failure("stopping", "none", "this node is stopping: wait at another one");
-const GONE = failure("unavailable", "none", "the client has gone, and its place with it");
+const STOPPING = failure(
+  "stopping",
+  "none",
+  "this node is stopping: continue waiting on another node",
+);
+const GONE = failure(
+  "unavailable",
+  "none",
+  "the client disconnected and its queue entry was removed",
+);
 
 export interface LinePlace {
   readonly value: Uint8Array;
   readonly contentType: string;
   readonly ttlMs: number;
-  /** How long to wait for the place in front; 0: not at all. */
+  /** Maximum time to wait in the queue. 0 fails immediately if the lock is held. */
   readonly waitMs: number;
 }
 
 export type Acquired =
   | { readonly kind: "held"; readonly token: Revision; readonly ttlMs: number }
-  /** Another client is in front. */
+  /** Another client holds the lock. */
   | { readonly kind: "locked"; readonly holder: Holder | undefined }
-  /** The place in the line was lost while it was waited for. */
+  /** The queue entry expired or was deleted during the wait. */
   | { readonly kind: "lost" }
-  /** The write that takes or renews a place was decided otherwise. */
+  /** The write that creates the queue entry was rejected when it was applied. */
   | { readonly kind: "refused"; readonly answer: WriteAnswer }
   | Failure;
 
 export interface Holder {
   readonly record: RecordView;
-  /** Partition time when it was read. */
+  /** Partition time of the read. */
   readonly timeMs: number;
 }
 
-/** A place that was taken, and how to ask about it. */
+/** Identifies a queue entry, with the options for requests about it. */
 interface Standing {
-  /** The line's. */
+  /** Key prefix of the queue. */
   readonly prefix: Key;
   readonly token: Revision;
   readonly options: RequestOptions;
 }
 
-/** How a place stands in its line. */
+/** Position of an entry in its queue. */
 export type Turn =
-  /** None is ahead of it. */
+  /** The entry is at the head. */
   | { readonly kind: "front" }
-  /** `key` is ahead of it, as `line` was read. */
+  /** The entry `key` was ahead when the page `line` was read. */
   | { readonly kind: "behind"; readonly key: Key; readonly line: PageAnswer }
   | { readonly kind: "lost" };
 
-/** What is done whether the client is still there or not. */
+/** Detaches a waiter from its client, for writes that must happen even after a disconnect. */
 function withoutClient(standing: Standing): Standing {
   return { ...standing, options: { ...standing.options, client: undefined } };
 }
@@ -76,7 +91,7 @@ function txn(then: readonly TxnOperation[], compares: TxnCommand["compares"] = [
   return { kind: "txn", compares, then, else: [] };
 }
 
-/** Whether a renewal found its lease and its place. */
+/** Reports whether a renewal found both the lease and the queue entry. */
 function isDone({ applied }: WriteAnswer): boolean {
   return applied.result.kind === "txn" && applied.result.succeeded;
 }
@@ -92,7 +107,7 @@ export class Lines {
     this.#clock = clock;
   }
 
-  /** `prefix` is the line's. */
+  /** Joins the queue under `prefix` and waits up to `place.waitMs` for the lock. */
   async acquire(
     prefix: Key,
     place: LinePlace,
@@ -116,7 +131,8 @@ export class Lines {
     const { result } = answer.applied;
     if (result.kind !== "txn") return { kind: "refused", answer };
     const token = result.revision;
-    // What was free has one place now; a replay may be of one that has ended since.
+    // The queue was empty, so this entry is the head. A replayed result needs a check, because the
+    // entry may have expired since the first attempt.
     if (result.succeeded && waitMs === 0 && !answer.applied.replayed) {
       return { kind: "held", token, ttlMs };
     }
@@ -131,8 +147,8 @@ export class Lines {
   }
 
   /**
-   * Waits for the turn of a place, and renews it meanwhile. `takenMs`: since when it lives; undefined after a replay,
-   * whose first attempt may have been long ago.
+   * Waits for an entry to reach the head, renewing its lease as needed. `takenMs` is when the entry
+   * was requested. It is undefined after a replay, whose first attempt may be arbitrarily old.
    */
   async #toFront(
     standing: Standing,
@@ -145,7 +161,7 @@ export class Lines {
     const untilMs = (takenMs ?? nowMs) + waitMs;
     let renewedMs = takenMs ?? -Infinity;
     const outcome = new RequestOutcome();
-    outcome.recordEffect(); // The place in the line exists until it is released.
+    outcome.recordEffect(); // The queue entry exists until it is released.
     for (;;) {
       if (nowMs - renewedMs >= renewalMs) {
         const renewed = await this.renew(withoutClient(standing));
@@ -171,9 +187,12 @@ export class Lines {
     }
   }
 
-  /** The same as `turn`. A client that goes meanwhile leaves its place: it must never become the holder (RULES 99). */
+  /**
+   * Like `turn`, but removes the entry if the client disconnects, so that it never becomes the
+   * holder (invariant: waiter-ends-with-connection).
+   */
   turnOrLeave(standing: Standing, waitMs: number): Promise<Turn | Failure> {
-    // The client names the place, so its token must hold now: the body may have arrived late.
+    // The client chose the entry, so recheck its bearer token: the body may have arrived late.
     const denial = this.#scope?.checkKey("write", standing.prefix);
     return denial === undefined ? this.#turnOrLeave(standing, waitMs) : Promise.resolve(denial);
   }
@@ -181,7 +200,7 @@ export class Lines {
   async #turnOrLeave(standing: Standing, waitMs: number): Promise<Turn | Failure> {
     const { client } = standing.options;
     const turn = await this.turn(standing, waitMs);
-    // Its end may be among what arrived together with its turn.
+    // Yield once, in case the disconnect arrived in the same event loop turn as the wakeup.
     if (waitMs > 0) await new Promise<void>((resolve) => this.#clock.defer(resolve));
     const isRevoked = "ok" in turn && turn.code === "forbidden";
     if (!isRevoked && !client?.signal.aborted) return turn;
@@ -189,7 +208,9 @@ export class Lines {
     return isRevoked ? turn : GONE;
   }
 
-  /** Gives up the place that a request waits in, even if its client has gone or lost its token. */
+  /**
+   * Removes a waiter's entry, even if its client has disconnected or its bearer token was revoked.
+   */
   #leave(standing: Standing): Promise<WriteAnswer | Failure> {
     const { prefix, token, options } = withoutClient(standing);
     const drop = { kind: "drop", key: prefix, lease: token } as const;
@@ -198,8 +219,10 @@ export class Lines {
   }
 
   /**
-   * How a place stands in its line, after `waitMs` at most if another one is ahead of it. Any replica that has applied the
-   * place can say that none is left ahead: later places have greater tokens, so that stays true.
+   * Returns an entry's position, waiting up to `waitMs` for it to reach the head.
+   *
+   * Stale reads are safe here. If a replica has applied the entry and sees none ahead of it, that
+   * remains true, because later entries have greater tokens.
    */
   async turn(standing: Standing, waitMs: number): Promise<Turn | Failure> {
     const { token, options: { client } } = standing;
@@ -217,7 +240,7 @@ export class Lines {
     try {
       for (;;) {
         const leftMs = untilMs - this.#clock.monotonicMs();
-        // A replica that is cut off learns of no change: the last look is at the leader's.
+        // A partitioned replica sees no changes, so the final check is a linearizable read.
         const bounds = leftMs > 0 ? { minApplied: applied } : undefined;
         const look = await this.#ahead(standing, bounds);
         if ("ok" in look || look.kind !== "behind" || leftMs <= 0) return look;
@@ -230,7 +253,7 @@ export class Lines {
     }
   }
 
-  /** Finds a place ahead, the nearest one as a rule. */
+  /** Finds an entry ahead of the waiter, usually the nearest. */
   async #ahead(
     { prefix, token, options }: Standing,
     bounds: StaleBounds | undefined,
@@ -240,7 +263,8 @@ export class Lines {
     const mine = await this.#page(prefix, place, bounds, options);
     if (!mine.ok) return mine;
     if (mine.records.length === 0) return { kind: "lost" };
-    // Clients of clusters without leases stand under random names, before all others in the order of keys.
+    // On clusters without leases, clients create entries with random names, which sort before all
+    // stamped entries. So compare creation revisions instead of relying on key order.
     for (let end = own;;) {
       const before = { start: prefix, end, reverse: true, limit: NEAREST };
       const line = await this.#page(prefix, before, bounds, options);
@@ -252,7 +276,10 @@ export class Lines {
     }
   }
 
-  /** Resolves when the place ahead may have gone since the line was read, the time is over, or it is told to. */
+  /**
+   * Resolves when the entry ahead has changed since `line` was read, after `limitMs`, or when the
+   * callback passed to `onWait` is called.
+   */
   async #change(
     { key, line }: Extract<Turn, { kind: "behind" }>,
     limitMs: number,
@@ -265,7 +292,7 @@ export class Lines {
     const timer = this.#clock.setTimer(Math.max(1, limitMs), resolve);
     onWait(resolve);
     events.result.then((answer) => {
-      // A history that can't be read just now is not asked again at once.
+      // If the history is unavailable, wait for the timer instead of retrying in a tight loop.
       if (answer.ok) resolve();
     });
     await promise;
@@ -283,7 +310,7 @@ export class Lines {
     return this.#service.scanPage(this.#service.partitionOf(prefix), query, bounds, options);
   }
 
-  /** The client in front; undefined if the line is empty. */
+  /** Returns the entry at the head of the queue, or undefined if the queue is empty. */
   async holder(prefix: Key, options: RequestOptions): Promise<Holder | undefined | Failure> {
     const all = { start: prefix, end: prefixEnd(prefix), reverse: false, limit: SCAN_LIMIT_MAX };
     const line = await this.#page(prefix, all, undefined, options);
@@ -299,7 +326,7 @@ export class Lines {
     { prefix, token, options }: Standing,
     idempotency?: Idempotency,
   ): Promise<WriteAnswer | Failure> {
-    // A place whose key was deleted is lost.
+    // An entry whose key was deleted is lost, even if its lease still exists.
     const isThere = { target: "prefix", key: placePrefix(prefix, token), exists: true } as const;
     const then = [{ kind: "renew", key: prefix, lease: token }] as const;
     return this.#service.write(txn(then, [isThere]), idempotency, options);

@@ -1,5 +1,5 @@
-// POST /rate-limit: may this happen once more? Counted in the cluster, in one request. The SDK's `rateLimit` counts under
-// the same keys.
+// Handles `POST /rate-limit`: a cluster-wide fixed-window rate limiter, evaluated in one
+// transaction. The SDK's `rateLimit` uses the same keys.
 
 import { z } from "@hono/zod-openapi";
 import { TTL_MS_MAX } from "../../base/limits.ts";
@@ -18,17 +18,24 @@ import { prefixOf } from "./line_routes.ts";
 const PATH = "/rate-limit";
 
 const RateSchema = z.strictObject({
-  name: z.string().min(1).max(255).openapi({ description: "What is limited: a user, an address." }),
-  limit: z.int().min(1).openapi({ description: "How often within a window." }),
-  window: z.number().min(0.001).max(TTL_MS_MAX / 1000).openapi({
-    description: "Seconds; it begins with the first hit after the last one.",
+  name: z.string().min(1).max(255).openapi({
+    description: "Subject of the limit, such as a user or an address.",
   }),
-  cost: z.int().min(1).default(1).openapi({ description: "How much this counts for." }),
+  limit: z.int().min(1).openapi({ description: "Maximum total cost per window." }),
+  window: z.number().min(0.001).max(TTL_MS_MAX / 1000).openapi({
+    description:
+      "Window length in seconds. A window starts with the first request after the previous one ends.",
+  }),
+  cost: z.int().min(1).default(1).openapi({ description: "Cost of this request." }),
 });
 const VerdictSchema = z.object({
-  allowed: z.boolean().openapi({ description: "What is not allowed does not count." }),
+  allowed: z.boolean().openapi({
+    description: "Whether the request is within the limit. Denied requests are not counted.",
+  }),
   remaining: z.int(),
-  retryAfterMs: z.int().openapi({ description: "0 if it was allowed." }),
+  retryAfterMs: z.int().openapi({
+    description: "Milliseconds until the window ends, or 0 if the request was allowed.",
+  }),
 }).openapi("RateLimit");
 
 interface Verdict {
@@ -46,7 +53,7 @@ function verdictOf(
   if (counted.kind === "number") {
     return { allowed: true, remaining: limit - Number(counted.value), retryAfterMs: 0 };
   }
-  // If a replay omits the counter, the verdict assumes a full window.
+  // If a replayed result omits the counter, assume that the limit is used up for a full window.
   const record = look.kind === "get" && !look.omitted ? look.record : undefined;
   const count = record === undefined ? limit : Number(plainValue(wholeValue(record.value)));
   return {
@@ -63,15 +70,15 @@ export function rateRoute(options: RouteHost): SchemaRoute {
   const description = {
     responses: {
       200: {
-        description: "Counted, or refused.",
+        description: "The request was allowed and counted, or denied.",
         content: { "application/json": { schema: VerdictSchema } },
       },
       400: problemResponse("The request is malformed."),
-      409: problemResponse("Its key holds no number."),
+      409: problemResponse("The counter's key does not hold a number."),
       415: problemResponse("The body is not application/json."),
-      429: problemResponse("No further outcome can be remembered just now."),
-      503: problemResponse("Definitely not counted."),
-      504: problemResponse("It is unknown whether it counted."),
+      429: problemResponse("The idempotency table is full."),
+      503: problemResponse("The request was not counted."),
+      504: problemResponse("It is unknown whether the request was counted."),
     },
   };
   return schemaRoute(description, RateSchema, KeyedHeaders, async (document, { headers, body }) => {

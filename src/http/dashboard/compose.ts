@@ -1,5 +1,5 @@
-// Makes the dashboard's view out of a node's own knowledge and the reports of the others. Pure. Figures that no node
-// has reported are absent.
+// Builds the dashboard's view from this node's state and the other nodes' reports. The functions
+// are pure. Metrics that no node has reported are left undefined.
 
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
 import type {
@@ -15,9 +15,9 @@ import type { Readiness } from "../../node/report/readiness.ts";
 import type { NodeFigures } from "../../node/meters.ts";
 import type { ClusterView, MoveView, OverviewSource } from "../../node/service.ts";
 
-/** An older report is ignored. */
+/** Age above which a node's report is ignored. */
 const REPORT_AGE_MS_MAX = 5_000;
-/** Clocks to compare at least: of two that differ, either may be wrong. */
+/** Minimum number of clocks for estimating skew. If only two differ, either could be wrong. */
 const CLOCKS_MIN = 3;
 
 type Reports = ReturnType<OverviewSource["reports"]>;
@@ -31,11 +31,11 @@ export interface ViewParts {
   readonly reports: Reports;
   readonly happenings: Happenings;
   readonly readiness?: Readiness;
-  /** Wall clock of this node. */
+  /** This node's wall-clock time. */
   readonly nowMs: number;
 }
 
-/** One partition's replicas that reported, by node. */
+/** Reports about one partition's replicas, by node. */
 type PartitionReports = ReadonlyMap<NodeId, ReplicaReport>;
 
 export function composeView(parts: ViewParts): DashboardView {
@@ -85,7 +85,7 @@ export function composeView(parts: ViewParts): DashboardView {
   };
 }
 
-/** n2 before n10. */
+/** Compares names in natural order, so that n2 sorts before n10. */
 function compareNames(a: string, b: string): number {
   const [left, right] = [a, b].map((name) => /^(.*?)(\d*)$/.exec(name)!);
   if (left[1] !== right[1]) return left[1] < right[1] ? -1 : 1;
@@ -127,7 +127,7 @@ function memberRow(
   };
 }
 
-/** By peer's name. */
+/** Returns the network distance to each connected peer in milliseconds, by peer name. */
 function distancesOf({ figures }: ViewParts): Map<string, number> {
   return new Map(
     figures.links.flatMap(({ to, up, distanceMs }) =>
@@ -136,7 +136,9 @@ function distancesOf({ figures }: ViewParts): Map<string, number> {
   );
 }
 
-/** By peer's name, this node's under "". */
+/**
+ * Returns each clock's offset from the median in milliseconds, by peer name. This node's key is "".
+ */
 function clockErrors({ figures }: ViewParts): Map<string, number> {
   const offsets = new Map<string, number>([["", 0]]);
   for (const { to, up, wallOffsetMs } of figures.links) {
@@ -184,7 +186,10 @@ function partitionRows(
   );
 }
 
-/** The leader, by the replica that knows the latest term. */
+/**
+ * Determines a partition's leader, preferring the replica that claims leadership in the latest
+ * term.
+ */
 function leaderOf(
   routed: NodeId | undefined,
   ownTerm: number | undefined,
@@ -194,7 +199,7 @@ function leaderOf(
   let term = ownTerm;
   for (const [nodeId, replica] of told) {
     if (replica.role !== "leader" || replica.term < (term ?? 0)) continue;
-    // A term has one leader at most: a replica that reports to lead does.
+    // A term has at most one leader, so the claim can be trusted.
     leader = nodeId;
     term = replica.term;
   }

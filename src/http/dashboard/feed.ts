@@ -1,5 +1,8 @@
-// The dashboard's event streams: one view a second for all of them, and one at once when the node learns of a change.
-// Owns the streams and what each has been sent; composes no view while no stream is open.
+// Publishes dashboard views as server-sent events, once per second and soon after any cluster
+// change.
+//
+// Each view is built once for all streams, and each stream receives a delta from its previous view.
+// No view is built while no stream is open.
 
 import { utf8Bytes } from "../../base/bytes.ts";
 import { ANSWER_STALLED_MS_MAX } from "../../base/limits.ts";
@@ -9,14 +12,14 @@ import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import { composeView } from "./compose.ts";
 
 const INTERVAL_MS = 1_000;
-/** Shortest time between two views: when a node dies, many changes come at once. */
+/** Minimum interval between views. A node failure causes a burst of changes. */
 const CHANGE_GAP_MS = 100;
-/** Streams at a time; a browser opens one for each tab. */
+/** Maximum number of open streams. A browser opens one per tab. */
 export const DASHBOARD_STREAMS_MAX = 32;
 
 type Source = Pick<NodeService, "cluster" | "figures" | "overview" | "onStopping" | "ready">;
 
-/** A view's parts as texts, to tell which of them have changed. */
+/** A view with its parts serialized, so that changes can be detected by string comparison. */
 interface Composed {
   readonly view: DashboardView;
   readonly partitions: readonly string[];
@@ -27,10 +30,10 @@ interface Stream {
   readonly controller: ReadableStreamDefaultController<Uint8Array>;
   /** Whether the reader's token is limited to prefixes, so that it must not see key names. */
   readonly hidesKeys: boolean;
-  /** The view that the reader has after all that was sent. */
+  /** The last view sent, which is the base for the next delta. */
   sent: Composed | undefined;
   takenMs: number;
-  /** A view was skipped, since the previous one was not read yet. */
+  /** Whether a view was skipped because the client had not read the previous one. */
   skipped: boolean;
 }
 
@@ -51,7 +54,7 @@ function withoutKeys(all: Composed): Composed {
   return composed({ ...all.view, partitions });
 }
 
-/** The event that takes a reader from `before` to `now`. */
+/** Encodes the event that updates a client from `before` to `now`. */
 function frameText(now: Composed, before: Composed | undefined): string {
   const { happenings: _news, partitions: _rows, ...rest } = now.view;
   const head: Omit<DashboardFrame, "partitions" | "happenings"> = {
@@ -84,12 +87,12 @@ export class DashboardFeed {
     this.#clock = clock;
   }
 
-  /** Streams that are open. */
+  /** Number of open streams. */
   get count(): number {
     return this.#streams.size;
   }
 
-  /** A new stream; undefined if there are too many, or the node stops. */
+  /** Opens a stream. Returns undefined if there are too many or the node is stopping. */
   open({ hidesKeys = false } = {}): ReadableStream<Uint8Array> | undefined {
     if (this.#stopped || this.#streams.size >= DASHBOARD_STREAMS_MAX) return undefined;
     let stream: Stream | undefined;
@@ -108,7 +111,7 @@ export class DashboardFeed {
         if (stream!.skipped) this.#schedule(this.#nextChangeMs());
       },
       cancel: () => this.#drop(stream!),
-      // One event may wait. A slow reader skips views, and gets all changes since the last one that it has read.
+      // Buffer one event. A slow client skips views and then gets a delta with all missed changes.
     }, { highWaterMark: 1 });
     this.#begin();
     this.#send(stream!, this.#compose());
@@ -126,7 +129,7 @@ export class DashboardFeed {
     return Math.max(this.#clock.monotonicMs(), this.#composedMs + CHANGE_GAP_MS);
   }
 
-  /** Sends at `atMs`, or earlier if that is planned already. */
+  /** Schedules a view for `atMs`, unless one is already due earlier. */
   #schedule(atMs: number): void {
     if (atMs >= this.#dueMs) return;
     this.#timer?.cancel();
@@ -162,7 +165,7 @@ export class DashboardFeed {
     stream.skipped = (controller.desiredSize ?? 0) <= 0;
     if (stream.skipped) {
       if (this.#clock.monotonicMs() - stream.takenMs > ANSWER_STALLED_MS_MAX) {
-        controller.error(new Error("the client takes nothing"));
+        controller.error(new Error("the client stopped reading the stream"));
         this.#drop(stream);
       }
       return;
@@ -178,7 +181,7 @@ export class DashboardFeed {
     if (this.#streams.size === 0) this.#rest();
   }
 
-  /** The last stream has ended. */
+  /** Cancels the timer and subscriptions after the last stream has closed. */
   #rest(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -189,7 +192,7 @@ export class DashboardFeed {
     this.#forgetStop = undefined;
   }
 
-  /** The last event says that this stream is over; the page connects again. */
+  /** Closes all streams with a `bye` event, which makes the page reconnect. */
   #stop(): void {
     this.#stopped = true;
     const bye = utf8Bytes("event: bye\ndata: {}\n\n");

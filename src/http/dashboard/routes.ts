@@ -1,5 +1,5 @@
-// GET / for browsers and GET /dashboard/events. The page holds no data and needs no token; it fetches its data like any
-// client, under the same rules.
+// Serves the dashboard page (`GET /` from a browser) and `GET /dashboard/events`. The page contains
+// no data and needs no token. It fetches data like any other client, under the same access rules.
 
 import type { Principal } from "../../auth/mod.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
@@ -10,7 +10,7 @@ import { DashboardFeed } from "./feed.ts";
 
 const EVENTS_TYPE = "text/event-stream";
 
-/** Whether the client asks for a page rather than for text: a browser does, curl does not. */
+/** Reports whether the client accepts HTML, as a browser does and curl by default does not. */
 export function wantsPage(request: Request): boolean {
   return /\btext\/html\b/.test(request.headers.get("accept") ?? "");
 }
@@ -25,7 +25,7 @@ export class DashboardRoutes {
     this.#feed = new DashboardFeed(options.service, options.clock);
   }
 
-  /** The page. Its script and style are loaded at the first request. */
+  /** Serves the page. Its script and style are loaded on the first request. */
   async page(request: Request): Promise<Response> {
     const { html, headers } = await (this.#page ??= this.#build());
     if (request.headers.get("if-none-match") === headers.etag) {
@@ -45,7 +45,8 @@ export class DashboardRoutes {
         "cache-control": "no-cache",
         "etag": `"${hash(html).slice(0, 22)}"`,
         "vary": "accept",
-        // The page shows keys and values of any client: none of that may run as code or load anything.
+        // The page displays untrusted keys and values, which must never run as code or load
+        // resources.
         "content-security-policy": [
           "default-src 'none'",
           `script-src 'sha256-${hash(PAGE_SCRIPT)}'`,
@@ -62,17 +63,20 @@ export class DashboardRoutes {
     };
   }
 
-  /** Answers GET /dashboard/events. Throws RequestError. */
+  /** Handles `GET /dashboard/events`. Throws `RequestError`. */
   events(request: Request, principal: Principal | undefined): Response {
     parseQuery(splitUrl(request.url).query, []);
     const stream = this.#feed.open({ hidesKeys: principal?.prefixes !== undefined });
     if (stream === undefined) {
-      return problem("overloaded", "This node has as many open dashboards as it may");
+      return problem(
+        "overloaded",
+        "Cannot open the dashboard stream: too many are open on this node",
+      );
     }
     return new Response(stream, {
       headers: {
         "content-type": EVENTS_TYPE,
-        // Otherwise the server would compress the stream, and hold events back.
+        // `no-transform` keeps the server from compressing, and therefore buffering, the events.
         "cache-control": "no-store, no-transform",
         "x-accel-buffering": "no",
       },

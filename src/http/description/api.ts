@@ -1,4 +1,4 @@
-// The OpenAPI document of the whole API. Loaded on first use, as the schemas are.
+// Generates the OpenAPI document for the whole API. Like the schemas, it is loaded on first use.
 
 import { OpenAPIHono, type RouteConfig, z } from "@hono/zod-openapi";
 import { Key, Key64 } from "../keys/openapi_keys.ts";
@@ -8,7 +8,10 @@ import type { ApiDocument } from "./docs_page.ts";
 
 export { docsPage } from "./docs_page.ts";
 
-/** A route as OpenAPI has it; one of a key twice, since `?key64=` names a key, too. */
+/**
+ * Returns the OpenAPI operations of a route. A key route has two: with the key in the path and in
+ * `?key64=`.
+ */
 export function configsOf(route: Route, description: RouteDescription): RouteConfig[] {
   const { path, text: summary } = route;
   const method = route.method.toLowerCase() as RouteConfig["method"];
@@ -34,8 +37,9 @@ export function describeApi(configs: readonly RouteConfig[]): ApiDocument {
     info: {
       title: "Pontoon",
       version: "1",
-      description: "A fault-tolerant, partitioned key-value store. Errors are problem documents " +
-        "(RFC 9457) with code, retryable and outcome.",
+      description:
+        "A fault-tolerant, partitioned key-value store. Errors are RFC 9457 problem details " +
+        "with the additional fields code, retryable and outcome.",
     },
   }) as ApiDocument;
 }

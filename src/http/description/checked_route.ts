@@ -1,6 +1,8 @@
-// One route whose body is checked against a zod schema before its handler runs. /openapi.json shows the same schema.
-// Hono's own validator is not used: its second request, context and promises cost a transaction of four puts 7 us, the
-// schema itself 3.
+// Builds routes whose JSON body is validated against a zod schema, which also appears in
+// `/openapi.json`.
+//
+// Hono's validator is not used: its extra request, context and promises add 7 µs to a transaction
+// of four puts, whereas the schema check itself takes 3 µs.
 
 import type { RouteConfig, z } from "@hono/zod-openapi";
 import type { PartitionId } from "../../base/ids.ts";
@@ -8,33 +10,33 @@ import type { Client } from "../../node/answers.ts";
 import { problem } from "../problem.ts";
 import type { RequestHeaders } from "../request_headers.ts";
 
-/** A document's origin: the headers it came with and its bytes. */
+/** The request that carried a JSON body. */
 export interface DocumentRequest {
   readonly headers: RequestHeaders;
   readonly body: Uint8Array;
-  /** From the path, if the route's template has one. */
+  /** Partition ID from the path, if the route has one. */
   readonly partition?: PartitionId;
   readonly client: Client;
 }
 
-/** What /openapi.json says of a route beyond its row in the table. */
+/** OpenAPI description of a route, without the fields that come from the route table. */
 export type RouteDescription = Omit<RouteConfig, "method" | "path" | "summary">;
 
-/** A POST of a JSON document. */
+/** A POST route with a JSON body. */
 export interface SchemaRoute {
   readonly description: RouteDescription;
-  /** `document` as parsed from JSON. Rejects with RequestError. */
+  /** Validates the parsed body and handles the request. Rejects with `RequestError`. */
   handle(document: unknown, request: DocumentRequest): Promise<Response>;
 }
 
-/** The places of the first few violations of the schema. */
+/** Formats the first five schema violations with their paths. */
 function describe(issues: readonly z.core.$ZodIssue[]): string {
   return issues.slice(0, 5)
     .map(({ path, message }) => path.length === 0 ? message : `${path.join(".")}: ${message}`)
     .join("; ");
 }
 
-/** A route whose body has to meet `schema`. */
+/** Creates a route that calls `run` if the body matches `schema`, and returns 400 otherwise. */
 export function schemaRoute<Schema extends z.ZodType>(
   description: Omit<RouteDescription, "request">,
   schema: Schema,

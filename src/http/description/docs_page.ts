@@ -1,5 +1,5 @@
-// GET /docs: the API's description as one page to read, made from the same document as /openapi.json. It
-// loads nothing, so it works wherever the node can be reached.
+// Renders `GET /docs`, an HTML reference generated from the OpenAPI document. The page loads no
+// external resources, so it works without internet access.
 
 /** The parts of an OpenAPI 3.1 document that the page uses. */
 interface Schema {
@@ -83,7 +83,7 @@ function code(text: string): string {
   return `<code>${escape(text)}</code>`;
 }
 
-/** The values that a schema allows, in a few words. */
+/** Returns a short HTML description of the values that a schema allows. */
 function typeWords(schema: Schema | undefined): string {
   if (schema === undefined) return "";
   if (schema.$ref !== undefined) {
@@ -180,14 +180,14 @@ function operationSection(method: string, path: string, operation: Operation): s
   if (requestBody !== undefined) parts.push("<h3>Body</h3>", `<p>${contentWords(requestBody)}</p>`);
   const answers = Object.entries(responses);
   parts.push(
-    "<h3>Answers</h3>",
+    "<h3>Responses</h3>",
     table(answers.map(([status, answer]) => row(code(status), contentWords(answer)))),
     "</section>",
   );
   return parts.join("");
 }
 
-/** The order of the sections: keys, then routes for many keys at once, then the rest. */
+/** Section order: single-key routes, then multi-key routes, then everything else. */
 const FIRST_PATHS = ["/key", "/keys", "/watch", "/txn", "/batch"];
 
 function placeOf(path: string): number {
@@ -195,7 +195,7 @@ function placeOf(path: string): number {
   return place < 0 ? FIRST_PATHS.length : place;
 }
 
-/** The page of an API's description. */
+/** Renders an OpenAPI document as an HTML page. */
 export function docsPage({ info, paths = {}, components }: ApiDocument): string {
   const operations = Object.entries(paths).flatMap(([path, methods]) =>
     Object.entries(methods).map(([method, operation]) => ({ method, path, operation }))
@@ -211,8 +211,8 @@ export function docsPage({ info, paths = {}, components }: ApiDocument): string 
     `<meta name="viewport" content="width=device-width, initial-scale=1">` +
     `<title>${escape(info.title)} API</title><style>${STYLE}</style></head><body>` +
     `<h1>${escape(info.title)} API</h1><p>${escape(info.description ?? "")} ` +
-    `For machines: <a href="/openapi.json">/openapi.json</a>.</p><nav>${links.join("")}</nav>` +
+    `OpenAPI document: <a href="/openapi.json">/openapi.json</a>.</p><nav>${links.join("")}</nav>` +
     operations.map(({ method, path, operation }) => operationSection(method, path, operation))
       .join("") +
-    `<h1>Documents</h1>${schemas.join("")}</body></html>`;
+    `<h1>Schemas</h1>${schemas.join("")}</body></html>`;
 }

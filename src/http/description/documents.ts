@@ -1,5 +1,6 @@
-// The JSON documents of the schema-driven routes, as zod schemas that both check requests and describe the
-// API in /openapi.json. Loading zod costs 60 ms and 12 MB, so only api.ts may import this.
+// Zod schemas for JSON request and response bodies. They validate requests and generate
+// `/openapi.json`. Loading zod costs 60 ms and 12 MB, so only lazily loaded modules may import this
+// file.
 
 import { z } from "@hono/zod-openapi";
 import { REPLICATION_MAX } from "../../base/limits.ts";
@@ -15,51 +16,60 @@ export const ProblemSchema = z.object({
   detail: z.string(),
   code: z.enum(codes),
   retryable: z.boolean().openapi({
-    description: "The same request may succeed later; a write of unknown outcome needs an " +
-      "idempotency key to be sent again safely.",
+    description:
+      "Whether the same request may succeed later. A write with an unknown outcome can be " +
+      "retried safely only with an idempotency key.",
   }),
   outcome: z.enum(["none", "unknown"]).openapi({
-    description: "none: this attempt had no effect and never will have; unknown: it may have.",
+    description:
+      "none: this attempt had no effect and never will. unknown: it may have had an effect.",
   }),
   revision: z.int().optional().openapi({
-    description: "With condition-failed: the key's revision, 0 if it is absent.",
+    description: "For condition-failed: the key's current revision, or 0 if it is absent.",
   }),
-  token: z.int().optional().openapi({ description: "With locked: the holder's." }),
+  token: z.int().optional().openapi({ description: "For locked: the holder's fencing token." }),
   ttlMs: z.int().optional().openapi({
-    description: "With locked: how long it is held, unless it is renewed or given up.",
+    description:
+      "For locked: milliseconds until the lock expires unless it is renewed or released.",
   }),
-  remedy: z.string().optional().openapi({ description: "With history-gone: what to do." }),
-  leader: z.string().optional().openapi({ description: "With not-leader: where to go." }),
-  epoch: z.int().optional().openapi({ description: "With not-leader: epoch of the map known." }),
+  remedy: z.string().optional().openapi({ description: "For history-gone: how to recover." }),
+  leader: z.string().optional().openapi({ description: "For not-leader: URL of the leader." }),
+  epoch: z.int().optional().openapi({
+    description: "For not-leader: epoch of the node's cluster map.",
+  }),
   operation: z.int().optional().openapi({
-    description: "Which operation of the branch failed, from 0.",
+    description: "Zero-based index of the failed operation in its branch.",
   }),
 }).openapi("Problem");
 
 export const KeyMembers = {
   key: z.string().optional().openapi({ description: "Absent if the key is not UTF-8." }),
-  key64: z.string().optional().openapi({ description: "base64url, for keys that are not UTF-8." }),
+  key64: z.string().optional().openapi({
+    description: "The key in base64url, if it is not UTF-8.",
+  }),
 };
 
 const RecordMetadata = {
   revision: z.int(),
   createRevision: z.int(),
   contentType: z.string(),
-  ttlMs: z.number().optional().openapi({ description: "Partition time left to live." }),
+  ttlMs: z.number().optional().openapi({
+    description: "Remaining TTL in milliseconds of partition time.",
+  }),
 };
 
 export const RecordSchema = z.object({
   ...KeyMembers,
   value: z.unknown().openapi({
-    description: "JSON values as they were put, text as a string, other bytes in base64.",
+    description: "JSON values verbatim, text as a string, other bytes in base64.",
   }),
   encoding: z.literal("base64").optional(),
   long: z.literal(true).optional().openapi({
     description:
-      "The value is too long to be shown whole: GET /key/{key}?limit= reads it in pages.",
+      "The value is a large collection and is omitted. Read it in pages with GET /key/{key}?limit=.",
   }),
   next: z.string().nullable().optional().openapi({
-    description: "Of a page: what `after` takes for the next one; null after the last.",
+    description: "For a page: the `after` cursor of the next page, or null on the last page.",
   }),
   ...RecordMetadata,
 }).openapi("Record");
@@ -85,7 +95,7 @@ export const TouchedSchema = z.object({
 
 export const TimeToLiveSchema = z.strictObject({
   ttl: z.number().min(TTL_SECONDS_MIN).max(TTL_SECONDS_MAX).nullable().openapi({
-    description: "Seconds to live from now; null: for ever.",
+    description: "TTL in seconds from now, or null to remove the TTL.",
   }),
 }).openapi("TimeToLive");
 
@@ -101,19 +111,20 @@ function memberVerb<Verb extends string>(verb: Verb, description: string) {
 export const MemberChangeSchema = z.discriminatedUnion("action", [
   z.strictObject({
     action: z.literal("add"),
-    peer: z.string().max(300).regex(/^[^\s/@]+:\d{1,5}$/, "it takes host:port").openapi({
+    peer: z.string().max(300).regex(/^[^\s/@]+:\d{1,5}$/, "must be host:port").openapi({
       description: "Peer address of a running node that belongs to no cluster.",
       example: "127.0.0.1:7104",
     }),
   }),
   memberVerb("remove", "Name or nodeId of a member."),
-  memberVerb("drain", "Its replicas go elsewhere; it stays a member."),
-  memberVerb("activate", "Takes a drain or a removal under way back."),
+  memberVerb("drain", "Member whose replicas are moved to other nodes. It remains a member."),
+  memberVerb("activate", "Member whose drain or pending removal is cancelled."),
 ]).openapi("MemberChange");
 
 export const LevelSchema = z.strictObject({
   action: z.literal("raise").openapi({
-    description: "To the newest that every member knows. There is no way back to older programs.",
+    description:
+      "Raises the feature level to the highest that every member supports. Nodes cannot be downgraded afterwards.",
   }),
 }).openapi("LevelChange");
 
@@ -126,39 +137,46 @@ export const CopiesSchema = z.strictObject({
   copies: z.int().min(1).max(REPLICATION_MAX).optional().openapi({
     description: "Alias of `replicas`. Sending both is an error.",
   }),
-  force: z.boolean().optional().openapi({ description: "Also fewer than three." }),
+  force: z.boolean().optional().openapi({
+    description: "Allows a replication factor below three.",
+  }),
 }).refine(({ replicas, copies }) => (replicas === undefined) !== (copies === undefined), {
   path: ["replicas"],
   message: "specify either replicas or its alias copies, but not both",
 }).openapi("Copies", { example: { replicas: 5 } });
 
 export const MoveSchema = z.strictObject({
-  from: NodeName.openapi({ description: "Name or nodeId of the node that gives its replica up." }),
-  to: NodeName.openapi({ description: "Name or nodeId of the node that gets one." }),
+  from: NodeName.openapi({ description: "Name or nodeId of the node that loses its replica." }),
+  to: NodeName.openapi({ description: "Name or nodeId of the node that receives the replica." }),
 }).openapi("Move");
 
 export const HandOverSchema = z.strictObject({
-  to: NodeName.openapi({ description: "Name or nodeId of the node that shall lead." }),
+  to: NodeName.openapi({ description: "Name or nodeId of the new leader." }),
 }).openapi("HandOver");
 
 export const ZoneSchema = z.strictObject({
   preferredZone: z.string().regex(/^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$/).nullable().openapi({
-    description: "A zone of members; the leader goes there if a voter is there. null: anywhere.",
+    description:
+      "Zone to which leadership moves if it contains a voter, or null for no preference.",
   }),
 }).openapi("PreferredZone");
 
 export const TransferSchema = z.strictObject({
   partition: z.int().min(0),
-  to: NodeName.openapi({ description: "Name or nodeId of the node that shall lead." }),
+  to: NodeName.openapi({ description: "Name or nodeId of the new leader." }),
 }).openapi("Transfer");
 
 export const AcceptedSchema = z.object({
   accepted: z.literal(true),
-  epoch: z.int().optional().openapi({ description: "Epoch of the map that holds the intent." }),
-  count: z.int().optional().openapi({ description: "Transactions that were given up." }),
-  missing: z.int().optional().openapi({ description: "Copies that no member can hold yet." }),
+  epoch: z.int().optional().openapi({
+    description: "Epoch of the cluster map that records the change.",
+  }),
+  count: z.int().optional().openapi({ description: "Number of transactions that were abandoned." }),
+  missing: z.int().optional().openapi({
+    description: "Number of replicas that cannot be placed on any member yet.",
+  }),
   survives: z.int().optional().openapi({
-    description: "Losses of nodes that a partition survives with these copies.",
+    description: "Number of node failures that a partition tolerates with this replication factor.",
   }),
 }).openapi("Accepted");
 
@@ -186,7 +204,7 @@ export const HashesSchema = z.object({
   node: z.string().openapi({ description: "nodeId" }),
   partitions: z.array(z.object({
     partition: z.int(),
-    applied: z.int().openapi({ description: "The log index at which the hash was taken." }),
+    applied: z.int().openapi({ description: "Log index at which the hash was computed." }),
     hash: z.string().openapi({ description: "16 hex digits." }),
   })),
 }).openapi("Hashes");
@@ -198,14 +216,20 @@ export const ClusterSchema = z.object({
   version: z.string(),
   epoch: z.int(),
   featureLevel: z.object({
-    level: z.int().openapi({ description: "Which entries and commands the nodes may write." }),
-    newest: z.int().openapi({ description: "The newest that the answering node knows." }),
-    heldBackBy: z.array(z.object({ name: z.string(), level: z.int().optional() })).openapi({
-      description: "Members that know less; without a level they can't be asked.",
+    level: z.int().openapi({
+      description:
+        "Current feature level, which determines the entries and commands that nodes may write.",
     }),
-    raisesInMs: z.int().optional().openapi({ description: "Until it rises by itself." }),
+    newest: z.int().openapi({ description: "Highest level that the responding node supports." }),
+    heldBackBy: z.array(z.object({ name: z.string(), level: z.int().optional() })).openapi({
+      description:
+        "Members that support only a lower level. `level` is absent if the member did not respond.",
+    }),
+    raisesInMs: z.int().optional().openapi({
+      description: "Milliseconds until the level is raised automatically.",
+    }),
   }).openapi("FeatureLevel"),
-  copies: z.int().openapi({ description: "Wanted, of each data partition." }),
+  copies: z.int().openapi({ description: "Target replication factor of data partitions." }),
   members: z.array(
     z.object({
       nodeId: z.string(),
@@ -213,7 +237,9 @@ export const ClusterSchema = z.object({
       http: z.string(),
       peer: z.string(),
       state: z.enum(["active", "draining", "drained", "leaving"]),
-      replicas: z.int().openapi({ description: "Of data partitions, by the map." }),
+      replicas: z.int().openapi({
+        description: "Number of data partition replicas assigned in the cluster map.",
+      }),
       weight: z.number(),
       zone: z.string().optional(),
       host: z.string().optional(),
@@ -232,17 +258,19 @@ export const ClusterSchema = z.object({
     z.object({
       partition: z.int(),
       term: z.int(),
-      leader: z.int().openapi({ description: "replicaId; 0 if none is known." }),
+      leader: z.int().openapi({ description: "replicaId of the leader, or 0 if it is unknown." }),
       leaderNodeId: z.string().optional(),
       commitIndex: z.int(),
       appliedIndex: z.int(),
       last: z.object({ term: z.int(), index: z.int() }).optional().openapi({
-        description: "Where its log ends.",
+        description: "Term and index of the last log entry.",
       }),
       replicas: z.array(ReplicaSchema),
-      asleep: z.boolean().openapi({ description: "Idle: its clocks stand still." }),
+      asleep: z.boolean().openapi({
+        description: "Whether the Raft group is quiesced because it is idle.",
+      }),
       keys: z.int().optional(),
-      logBytes: z.number().openapi({ description: "Since the last snapshot." }),
+      logBytes: z.number().openapi({ description: "Log bytes since the last snapshot." }),
       snapshotBytes: z.number(),
       health: z.string(),
     }).openapi("Partition"),
@@ -251,13 +279,15 @@ export const ClusterSchema = z.object({
     z.object({
       partition: z.int(),
       slots: z.array(z.tuple([z.int(), z.int()])).openapi({
-        description: "Hash slots, each pair half-open: [start, end).",
+        description: "Hash slots, as half-open ranges [start, end).",
       }),
-      replicas: z.array(z.string()).openapi({ description: "Nodes of the settled voters." }),
-      leader: z.string().optional().openapi({ description: "Absent while none is known." }),
+      replicas: z.array(z.string()).openapi({
+        description: "Node IDs of the voters, excluding those that a move is adding.",
+      }),
+      leader: z.string().optional().openapi({ description: "Absent while the leader is unknown." }),
       preferredZone: z.string().optional(),
     }).openapi("Routing"),
-  ).openapi({ description: "Every data partition: where clients send requests for its keys." }),
+  ).openapi({ description: "Routing table for clients, with one entry per data partition." }),
   moves: z.array(
     z.object({
       partition: z.int(),
@@ -269,13 +299,13 @@ export const ClusterSchema = z.object({
       progress: z.array(z.object({
         nodeId: z.string(),
         matchIndex: z.int(),
-        lag: z.int().openapi({ description: "Log entries that it lacks." }),
-      })).optional().openapi({ description: "On the node that leads the partition." }),
+        lag: z.int().openapi({ description: "Number of log entries that the replica is behind." }),
+      })).optional().openapi({ description: "Reported only by the partition's leader." }),
       waitingFor: z.string().optional(),
     }).openapi("MoveUnderWay"),
   ),
   plan: z.object({
-    waiting: z.int().openapi({ description: "Moves that wait for those under way." }),
+    waiting: z.int().openapi({ description: "Number of moves queued behind those in progress." }),
     blocked: z.array(z.object({ partition: z.int(), reason: z.string() })),
-  }).optional().openapi({ description: "On the node that leads the meta group." }),
+  }).optional().openapi({ description: "Reported only by the meta group's leader." }),
 }).openapi("Cluster");

@@ -1,5 +1,8 @@
-// JSON of clients: checks that a value is JSON, and parses documents. Long ones are scanned in steps, list element by
-// list element, and refused for a wrong shape before any object is built. Throws RequestError.
+// Validates and parses untrusted JSON without blocking the event loop.
+//
+// Small inputs are parsed directly. A large request body is first scanned in time slices, which
+// rejects a wrong shape before any object is built, and is then parsed one array element at a time.
+// Invalid input throws `RequestError`.
 
 import { utf8TextOrUndefined } from "../../base/bytes.ts";
 import { parseExactJson } from "../../base/exact_json.ts";
@@ -8,19 +11,19 @@ import { RequestError } from "../problem.ts";
 import type { TimeSlices } from "../../node/time_slices.ts";
 import { JsonFault, JsonScan, type ListPlace } from "./scan.ts";
 
-/** Up to this length JSON is parsed in one go: a few ms at worst. */
+/** Largest input that is parsed in one step, which takes a few milliseconds at worst. */
 export const JSON_WHOLE_BYTES_MAX = 32 * 1024;
-/** Bytes scanned between two looks at the clock: less than a ms. */
+/** Bytes scanned between clock checks, which takes less than a millisecond. */
 const SCAN_BYTES = 32 * 1024;
-/** Largest size of a document beside its lists. */
+/** Maximum size of a body excluding its top-level arrays. */
 const FRAME_BYTES_MAX = 64 * 1024;
-/** Largest size of an element beside its value: keys in base64 or with escapes, names. */
+/** Allowance per array element in addition to its value, for field names and encoded keys. */
 const ELEMENT_EXTRA_BYTES = 64 * 1024;
-/** Members of a document; no valid one has as many. */
+/** Maximum number of top-level arrays. No valid body has this many. */
 const LISTS_MAX = 16;
-/** Members of an operation; no valid one has as many. */
+/** Maximum number of fields in an operation. No valid operation has this many. */
 const MEMBERS_MAX = 32;
-/** Bytes that an escaped byte may take. */
+/** Worst-case expansion of one byte by JSON escaping. */
 const ESCAPED_RATIO = 6;
 
 function notJson(reason: string): RequestError {
@@ -41,7 +44,7 @@ function parse(text: string, parser: (text: string) => unknown = parseExactJson)
   }
 }
 
-/** Whether there are enough brackets for more than `depth` levels. */
+/** Reports whether `text` has enough opening brackets to be nested deeper than `depth`. */
 function mayBeDeeper(text: string, depth: number): boolean {
   let left = depth;
   for (const bracket of "[{") {
@@ -60,26 +63,29 @@ function step(scan: JsonScan, lengthBytes: number): boolean {
   }
 }
 
-/** Parses in one go. */
+/** Parses `bytes` in one step. */
 function parseWhole(bytes: Uint8Array, parser?: (text: string) => unknown): unknown {
   const text = textOf(bytes);
   if (mayBeDeeper(text, JSON_DEPTH_MAX)) step(new JsonScan(bytes, JSON_DEPTH_MAX), bytes.length);
   return parse(text, parser);
 }
 
-/** What a small body says. */
+/** Parses a small JSON body. */
 export function jsonOf(body: Uint8Array): unknown {
   return parseWhole(body, JSON.parse);
 }
 
-/** Checks in one go that `value` is JSON. */
+/** Validates in one step that `value` is JSON. */
 export function checkJson(value: Uint8Array): void {
   if (value.length <= JSON_WHOLE_BYTES_MAX) return void parseWhole(value, JSON.parse);
   textOf(value);
   step(new JsonScan(value, JSON_DEPTH_MAX), value.length);
 }
 
-/** Scans in steps; after each, `look` may refuse what was seen so far. */
+/**
+ * Scans `bytes` in time slices. `look` runs after each step and may throw to reject the input
+ * early.
+ */
 async function scanned(
   bytes: Uint8Array,
   steps: TimeSlices,
@@ -94,18 +100,18 @@ async function scanned(
   return scan;
 }
 
-/** Checks in steps that `value` is JSON. */
+/** Validates in time slices that `value` is JSON. */
 export async function checkJsonInSteps(value: Uint8Array, steps: TimeSlices): Promise<void> {
   textOf(value);
   await scanned(value, steps);
 }
 
-/** Whether JSON of this length may have more than `countMax` values. */
+/** Reports whether JSON of this length could contain more than `countMax` values. */
 export function mayHaveTooManyValues(length: number, countMax = JSON_VALUES_MAX): boolean {
   return length > 2 * countMax;
 }
 
-/** Checks in steps that JSON has few enough values to be parsed in one step. */
+/** Checks in time slices that the JSON has few enough values to be parsed in one step. */
 export async function checkValueCount(
   bytes: Uint8Array,
   steps: TimeSlices,
@@ -129,30 +135,39 @@ export function checkDepth(value: unknown, depth = 0): void {
   }
 }
 
-/** Refuses a document that can't be a list of operations, as soon as that is clear. */
+/** Rejects a partly scanned body as soon as it cannot be a valid list of operations. */
 function checkShape(lists: readonly ListPlace[], elementBytesMax: number): void {
   if (lists.length > LISTS_MAX) {
-    throw new RequestError("invalid-body", `The document has ${lists.length} lists: see /docs`);
+    throw new RequestError(
+      "invalid-body",
+      `The body has ${lists.length} arrays, which is too many: see /docs`,
+    );
   }
   for (const { elements, membersMax } of lists) {
     if (membersMax > MEMBERS_MAX) {
-      throw new RequestError("invalid-body", `An operation has ${membersMax} members: see /docs`);
+      throw new RequestError(
+        "invalid-body",
+        `An operation has ${membersMax} fields, which is too many: see /docs`,
+      );
     }
     if (elements.length / 2 > DOCUMENT_LIST_MAX) {
       throw new RequestError(
         "invalid-body",
-        `A list may have ${DOCUMENT_LIST_MAX} elements at most`,
+        `An array may have at most ${DOCUMENT_LIST_MAX} elements`,
       );
     }
     for (let i = 1; i < elements.length; i += 2) {
       if (elements[i]! - elements[i - 1]! > elementBytesMax) {
-        throw new RequestError("value-too-large", "An operation is longer than any value may be");
+        throw new RequestError(
+          "value-too-large",
+          "An operation is too large: it exceeds the maximum value size",
+        );
       }
     }
   }
 }
 
-/** The document in `body`. `valueSizeBytesMax` bounds what an element of its lists may be. */
+/** Parses a request body. `valueSizeBytesMax` bounds the size of each top-level array element. */
 export async function parseDocument(
   body: Uint8Array,
   valueSizeBytesMax: number,
@@ -164,8 +179,8 @@ export async function parseDocument(
   const frame = frameOf(body, lists);
   const document = parse(frame);
   const isObject = typeof document === "object" && document !== null && !Array.isArray(document);
-  if (!isObject) throw new RequestError("invalid-body", "The document is not an object");
-  // In this text each list has its number as its only element.
+  if (!isObject) throw new RequestError("invalid-body", "The body is not a JSON object");
+  // In the parsed frame, each array holds only its index in `lists`. Replace it with the elements.
   const members = document as Record<string, unknown>;
   for (const [name, member] of Object.entries(members)) {
     if (!Array.isArray(member)) continue;
@@ -174,7 +189,7 @@ export async function parseDocument(
     for (let i = 0; i < elements.length; i += 2) {
       const element = body.subarray(elements[i], elements[i + 1]);
       if (mayHaveTooManyValues(element.length)) {
-        // Each value takes at least two bytes of a stored document.
+        // Each value takes at least two bytes of stored JSON.
         await checkValueCount(element, steps, valueSizeBytesMax / 2 + MEMBERS_MAX);
       }
       list.push(parse(textOf(element)));
@@ -185,14 +200,19 @@ export async function parseDocument(
   return document;
 }
 
-/** The document's text with each list's number in place of its elements. */
+/**
+ * Returns the body's text with the elements of each top-level array replaced by the array's index.
+ */
 function frameOf(body: Uint8Array, lists: readonly ListPlace[]): string {
   let text = "";
   let from = 0;
   let lengthBytes = body.length;
   for (const { start, end } of lists) lengthBytes -= end - start;
   if (lengthBytes > FRAME_BYTES_MAX) {
-    throw new RequestError("invalid-body", "The document holds more than its lists of operations");
+    throw new RequestError(
+      "invalid-body",
+      "The body has too much data outside its arrays of operations",
+    );
   }
   lists.forEach(({ start, end }, i) => {
     text += `${textOf(body.subarray(from, start))}[${i}]`;

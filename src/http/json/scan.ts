@@ -1,19 +1,20 @@
-// Checks whether bytes are JSON (RFC 8259), piece by piece and without building the value: JSON.parse holds up the
-// event loop for 2 s with 8 MB of empty lists. Accepts what JSON.parse accepts, up to a given depth. Does not check
-// whether strings are UTF-8.
+// Incremental JSON (RFC 8259) validator that builds no values. `JSON.parse` blocks the event loop
+// for 2 s on 8 MB of empty arrays.
+//
+// It accepts the same input as `JSON.parse`, up to a given depth. It does not validate UTF-8.
 
-/** Thrown for bytes that are not JSON, or nested too deep. */
+/** Thrown if the input is not JSON or is nested too deeply. */
 export class JsonFault extends Error {
   override name = "JsonFault";
 }
 
-/** A list that is a member of the outermost object: the places of its brackets and elements. */
+/** Byte offsets of an array that is a field of the top-level object. */
 export interface ListPlace {
   readonly start: number;
   end: number;
-  /** Start and end of each element, in turn. */
+  /** Alternating start and end offsets of the elements. */
   readonly elements: number[];
-  /** The most members that one of its elements has. */
+  /** Largest number of fields in any element. */
   membersMax: number;
 }
 
@@ -57,15 +58,15 @@ function isHexDigit(byte: number | undefined): boolean {
 export class JsonScan {
   readonly #bytes: Uint8Array;
   readonly #depthMax: number;
-  /** The opening brackets that are not closed yet. */
+  /** Stack of unclosed opening brackets. */
   readonly #open: number[] = [];
   #at = 0;
   #expect = Expect.Value;
-  /** Members so far of the present element of a list. */
+  /** Number of fields seen in the current array element. */
   #members = 0;
   /** The number of values so far, at any depth. */
   valueCount = 0;
-  /** Lists at the first level within an object, in order. */
+  /** Arrays that are fields of the top-level object, in input order. */
   readonly lists: ListPlace[] = [];
 
   constructor(bytes: Uint8Array, depthMax: number) {
@@ -73,7 +74,9 @@ export class JsonScan {
     this.#depthMax = depthMax;
   }
 
-  /** Scans about `lengthBytes` more; true at the end. Throws JsonFault. */
+  /**
+   * Scans about `lengthBytes` more bytes. Returns true at the end of the input. Throws `JsonFault`.
+   */
   step(lengthBytes: number): boolean {
     const bytes = this.#bytes;
     const until = Math.min(bytes.length, this.#at + lengthBytes);
@@ -83,7 +86,7 @@ export class JsonScan {
       else this.#token(byte);
     }
     if (this.#at < bytes.length) return false;
-    if (this.#expect !== Expect.Nothing) throw new JsonFault("it ends too early");
+    if (this.#expect !== Expect.Nothing) throw new JsonFault("unexpected end of input");
     return true;
   }
 
@@ -120,7 +123,7 @@ export class JsonScan {
   #fault(): JsonFault {
     const { length } = this.#bytes;
     return new JsonFault(
-      this.#at < length ? `byte ${this.#at} does not belong there` : "it ends too early",
+      this.#at < length ? `unexpected byte at offset ${this.#at}` : "unexpected end of input",
     );
   }
 
@@ -147,7 +150,7 @@ export class JsonScan {
     this.#valueEnded();
   }
 
-  /** Whether a value here is an element of one of `lists`. */
+  /** Whether a value at the current position is an element of one of `lists`. */
   get #isElement(): boolean {
     return this.#open.length === 2 && this.#open[0] === OBJECT && this.#open[1] === LIST;
   }
@@ -216,7 +219,7 @@ export class JsonScan {
     this.#digits();
   }
 
-  /** One at least. */
+  /** Consumes one or more digits. */
   #digits(): void {
     if (!isDigit(this.#bytes[this.#at])) throw this.#fault();
     while (isDigit(this.#bytes[this.#at])) this.#at++;

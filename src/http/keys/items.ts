@@ -1,5 +1,6 @@
-// Long values in pages: what a request for one asks, where the next page begins, and what a posted page adds. A page is a
-// document of the value's type that has some of the items.
+// Paginated reads and writes of large collections: page queries, page cursors, and the transaction
+// for `POST /key/KEY/items`. A page is a JSON value of the collection's type with a subset of its
+// items.
 
 import { latin1FromBytes } from "../../base/bytes.ts";
 import { ITEMS_PAGE_MAX, JSON_VALUES_MAX } from "../../base/limits.ts";
@@ -11,15 +12,15 @@ import { RequestError } from "../problem.ts";
 import { momentOf } from "../scan/scan_request.ts";
 import { isJson } from "../value_format.ts";
 
-/** What `limit` and `after` ask for. */
+/** A parsed page request. */
 export interface ItemsPageQuery extends Omit<ItemsQuery, "key"> {
-  /** Of the value when the page before was read. */
+  /** Revision of the collection when the previous page was read. */
   readonly revision?: number;
 }
 
 const CURSOR = /^(\d):(\d{1,15}):(\d{1,15}):([^]*)$/;
 
-/** Undefined if neither is there. Throws RequestError. */
+/** Parses the pagination parameters. Returns undefined if there are none. Throws `RequestError`. */
 export function pageWishOf(parameters: ReadonlyMap<string, string>): ItemsPageQuery | undefined {
   const limit = parameters.get("limit");
   const after = parameters.get("after") ?? "";
@@ -31,22 +32,27 @@ export function pageWishOf(parameters: ReadonlyMap<string, string>): ItemsPageQu
     ? Number(limit)
     : 0;
   if (itemsMax < 1 || itemsMax > ITEMS_PAGE_MAX) {
-    throw new RequestError("invalid-parameter", `limit=${limit}: it takes 1 to ${ITEMS_PAGE_MAX}`);
+    throw new RequestError("invalid-parameter", `limit=${limit}: must be 1 to ${ITEMS_PAGE_MAX}`);
   }
   if (after === "") return { itemsMax, moment };
   const found = CURSOR.exec(decodeBase64Url(after) ?? "");
-  if (found === null) throw new RequestError("invalid-cursor", "after takes the `next` of a page");
+  if (found === null) {
+    throw new RequestError("invalid-cursor", "after must be the `next` cursor of a page");
+  }
   const [list, revision, place] = found.slice(1, 4).map(Number);
   return { itemsMax, moment, revision, after: { list, place, key: found[4] } };
 }
 
-/** Whether the next page may be read of what the record holds now: places mean other items after a change. */
+/**
+ * Reports whether a cursor is still valid for `record`. A positional cursor would refer to
+ * different items after a change, whereas a keyed cursor stays valid.
+ */
 export function mayGoOn(wish: ItemsPageQuery | undefined, record: RecordView | undefined): boolean {
   return wish?.revision === undefined || record === undefined ||
     wish.revision === record.revision || hasKeyedItems(record.contentType);
 }
 
-/** Where the next page begins; null after the last. */
+/** Encodes the cursor of the next page, or returns null after the last page. */
 export function cursorOf({ next, record }: ItemsAnswer): string | null {
   if (next === undefined || record === undefined) return null;
   const { list, place, key }: ItemsPosition = next;
@@ -58,7 +64,7 @@ export function pageValuesMax(contentType: string | null): number {
   return /stream/i.test(contentType ?? "") ? JSON_VALUES_MAX : 3 * ITEMS_PAGE_MAX + 1;
 }
 
-/** The transaction that adds the items of a document. Throws RequestError. */
+/** Builds the transaction that adds a page of items. Throws `RequestError`. */
 export function additionOf(
   key: string,
   contentType: string | null,
@@ -69,23 +75,29 @@ export function additionOf(
   if (condition === undefined || condition.kind === "present") {
     throw new RequestError(
       "invalid-condition",
-      'Items are added to a revision, If-Match: "REVISION", or to a new key, If-None-Match: *',
+      'Adding items requires If-Match: "REVISION" for an existing key, or If-None-Match: * for a new key',
     );
   }
   const isNew = condition.kind === "absent";
   if (ttlMs !== undefined && !isNew) {
-    throw new RequestError("invalid-parameter", "ttl is for a new key; this one keeps what it has");
+    throw new RequestError(
+      "invalid-parameter",
+      "ttl is allowed only for a new key; an existing key keeps its TTL",
+    );
   }
   const type = contentType?.split(";", 1)[0].trim().toLowerCase() ?? "";
   const added = isJson(type) ? editsOfDocument(type, latin1FromBytes(body), isNew) : undefined;
   if (added === undefined) {
     throw new RequestError(
       "invalid-body",
-      "The body is a hash, list, set, sorted set or stream, and Content-Type says which",
+      "The body must be a hash, list, set, sorted set or stream, with the matching Content-Type",
     );
   }
   if (added.itemCount > 2 * ITEMS_PAGE_MAX) {
-    throw new RequestError("value-too-large", `Up to ${ITEMS_PAGE_MAX} items are added at a time`);
+    throw new RequestError(
+      "value-too-large",
+      `At most ${ITEMS_PAGE_MAX} items can be added per request`,
+    );
   }
   const revision = isNew ? 0 : condition.revision;
   const expiry = ttlMs === undefined ? {} : { expiry: { kind: "after", ttlMs } as const };

@@ -1,5 +1,5 @@
-// What a decided read or write of one key looks like as a Response. Owns bodies and headers of /key's
-// answers; knows nothing of requests beyond what they asked for.
+// Renders the results of single-key reads and writes as HTTP responses, including the errors of
+// writes that were rejected when they were applied.
 
 import { TXN_RANGE_KEYS_MAX } from "../../base/limits.ts";
 import type { ReadAnswer, WriteAnswer } from "../../node/service.ts";
@@ -9,29 +9,37 @@ import { problem, type RequestProblemCode } from "../problem.ts";
 import { BYTES_TYPE, keyMember, recordJson, TEXT_TYPE, valueBody } from "../value_format.ts";
 
 /**
- * How the usual answer is built. Further headers are appended to the Response: when built with them, Deno
- * makes a native twin of it, with a finaliser, which costs 4.3 us where appending costs 2.7.
+ * Shared init for JSON responses. Append further headers to the `Response`: passing them to the
+ * constructor makes Deno create a native object with a finalizer, which costs 4.3 µs instead of 2.7
+ * µs.
  */
 export const JSON_INIT: ResponseInit = { headers: { "content-type": "application/json" } };
 const CREATED_INIT: ResponseInit = { ...JSON_INIT, status: 201 };
 
-/** A stored page must not run as one of this origin, whose admin routes it could call. */
+/**
+ * CSP for raw values. Stored HTML must not run in this origin, where it could call the admin
+ * routes.
+ */
 const RAW_POLICY = "sandbox; default-src 'none'";
 
-/** A document; the value's bytes; or these, left compressed if they are kept so. */
+/**
+ * Representation of a read: a JSON record, the raw bytes, or the raw bytes left zstd-compressed if
+ * they are stored that way.
+ */
 export type ReadForm = "json" | "bytes" | "zstd";
 
 /**
- * The entity tag of a read: the bare revision for the value's bytes, another one for each other form (RFC 9110
- * §8.8.3). `mark` is empty while a node may be asked that knows the bare one only.
+ * Returns the ETag of a read: the plain revision for raw bytes, and a distinct tag for each other
+ * representation (RFC 9110 §8.8.3). `mark` is empty while some node understands only plain
+ * revisions.
  */
 export function readTag(revision: number, form: ReadForm, mark: string): string {
   return form === "bytes" || mark === "" ? `"${revision}"` : `"${revision}.${form}${mark}"`;
 }
 
 /**
- * A decided read, all but `Pontoon-Applied`. `verdict` is what the conditions make of the record, `next` where its next
- * page begins, if it is read in pages.
+ * Renders a read, except for `Pontoon-Applied`. `verdict` is the result of the conditional headers,
+ * and `next` is the cursor of the next page in a paginated read.
  */
 export function renderRead(
   answer: ReadAnswer,
@@ -46,7 +54,10 @@ export function renderRead(
   if (verdict === "failed") response = conditionFailed(record?.revision ?? 0);
   else if (record === undefined) response = problem("not-found", "There is no such key");
   else if (isLong(value)) {
-    response = problem("long-value", "The value is too long for one answer: read it with limit=");
+    response = problem(
+      "long-value",
+      "The value is a large collection: read it in pages with limit=",
+    );
   } else {
     if (verdict === "unmodified") response = new Response(null, { status: 304 });
     else if (form !== "json") {
@@ -56,7 +67,7 @@ export function renderRead(
       if (coded) headers.append("content-encoding", "zstd");
       headers.set("content-type", record.contentType);
       headers.append("x-content-type-options", "nosniff");
-      // Plain text and unspecified bytes can't run anywhere.
+      // Browsers never execute plain text or untyped bytes.
       if (record.contentType !== TEXT_TYPE && record.contentType !== BYTES_TYPE) {
         headers.append("content-security-policy", RAW_POLICY);
       }
@@ -69,7 +80,8 @@ export function renderRead(
     }
     response.headers.append("etag", tag);
   }
-  // A kept answer would be a stale read that was not asked for, or another cluster's value at the same address.
+  // A cached response would be an unrequested stale read, or a value from another cluster that
+  // previously had this address.
   const { headers } = response;
   headers.append("cache-control", "no-store");
   headers.append("vary", "Accept, Accept-Encoding");
@@ -77,7 +89,7 @@ export function renderRead(
   return response;
 }
 
-/** A decided put, delete, touch or increment of `key`. */
+/** Renders the result of a put, delete, touch or increment of `key`. */
 export function renderWrite(answer: WriteAnswer, key: string): Response {
   const { applied, partition } = answer;
   const document = writeDocument(applied, key);
@@ -95,15 +107,15 @@ export function renderWrite(answer: WriteAnswer, key: string): Response {
   return response;
 }
 
-/** What a write of a key that was done is answered. */
+/** Response data of a successful single-key write. */
 interface WriteDocument {
   readonly isCreated: boolean;
   readonly text: string;
-  /** Of the key, if it is there now. */
+  /** New revision of the key. Absent after a delete. */
   readonly revision?: number;
 }
 
-/** The document of a decided put, delete, touch or increment of `key`, or why it was refused. */
+/** Returns the response data of an applied single-key write, or the reason why it was rejected. */
 export function writeDocument(applied: Applied, key: string): WriteDocument | Refusal {
   const { result } = applied;
   switch (result.kind) {
@@ -132,17 +144,22 @@ function putDocument(
   return { isCreated: created, text, revision };
 }
 
-/** What ran as a transaction: of one operation, or, where its condition failed, of a look at the key. */
+/**
+ * Converts the result of a write that ran as a transaction. A `get` result comes from the else
+ * branch and means that the condition failed.
+ */
 function changeDocument(result: TxnOperationResult, key: string): WriteDocument | Refusal {
   if (result.kind === "get") return conditionRefusal(result.revision);
   if (result.kind === "put") return putDocument(result, key);
-  if (result.kind !== "number") throw new Error(`An increment can't end in "${result.kind}"`);
+  if (result.kind !== "number") {
+    throw new Error(`Unexpected result of an increment: "${result.kind}"`);
+  }
   const { value, revision } = result;
   const text = `{${keyMember(key)},"value":"${value}","revision":${revision}}`;
   return { isCreated: false, text, revision };
 }
 
-/** Why a write was refused when it was applied, and what a problem document says of it beside that. */
+/** Problem details for a write that was rejected when it was applied. */
 export interface Refusal {
   readonly code: RequestProblemCode | "idempotency-table-full";
   readonly detail: string;
@@ -151,17 +168,19 @@ export interface Refusal {
 }
 
 const OPERATION_FAILURES: Readonly<Record<OperationError, string>> = {
-  "not-a-number": "The value is no whole number of 64 bits in decimal digits",
-  "wrong-type": "The value is of another type",
-  "out-of-range": "The new value would be beyond its bounds",
-  "value-too-large": "The new value would be too long",
-  "long-value": "The value is too long for that: it is read and changed by its items",
-  "no-such-items": "The key has no such items, or its value is of another type",
-  "no-lease": "There is no such lease, or it has ended",
-  "too-many-leases": "The partition has as many leases, or keys with one, as it can have",
+  "not-a-number": "The value is not a 64-bit decimal integer",
+  "wrong-type": "The value has the wrong type",
+  "out-of-range": "The new value would be out of range",
+  "value-too-large": "The new value would be too large",
+  "long-value": "The value is a large collection, which can be read and changed only by item",
+  "no-such-items": "The items do not exist, or the value has the wrong type",
+  "no-lease": "The lease does not exist or has expired",
+  "too-many-leases": "The partition has reached its limit of leases or leased keys",
 };
 
-/** Throws on a result that is no refusal. */
+/**
+ * Converts a rejected write's result to problem details. Throws if the result is not a rejection.
+ */
 export function refusalOf({ result }: Applied): Refusal {
   switch (result.kind) {
     case "not-found":
@@ -171,37 +190,46 @@ export function refusalOf({ result }: Applied): Refusal {
     case "txn-failed":
       return {
         code: result.error,
-        detail: `${OPERATION_FAILURES[result.error]}; nothing was done`,
+        detail: `${OPERATION_FAILURES[result.error]}; nothing was applied`,
         members: { operation: result.operation },
       };
     case "long-value":
-      return { code: result.kind, detail: `${OPERATION_FAILURES[result.kind]}; nothing was done` };
+      return {
+        code: result.kind,
+        detail: `${OPERATION_FAILURES[result.kind]}; nothing was applied`,
+      };
     case "range-too-large":
       return {
         code: result.kind,
-        detail: `The ranges hold more than ${TXN_RANGE_KEYS_MAX} keys; nothing was done`,
+        detail: `The ranges contain more than ${TXN_RANGE_KEYS_MAX} keys; nothing was applied`,
       };
     case "txn-too-large":
       return {
         code: result.kind,
-        detail: "The transaction would read, write or answer too many bytes; nothing was done",
+        detail: "The transaction would read, write or return too many bytes; nothing was applied",
       };
     case "idempotency-stale":
-      return { code: result.kind, detail: "The session has acknowledged this sequence already" };
+      return {
+        code: result.kind,
+        detail: "The session has already acknowledged this sequence number",
+      };
     case "idempotency-key-reused":
-      return { code: result.kind, detail: "The first request under this key was another one" };
+      return {
+        code: result.kind,
+        detail: "The idempotency key or sequence number was already used for a different request",
+      };
     case "idempotency-table-full":
       return {
         code: result.kind,
-        detail: `${tableFullText(result)}; nothing was done`,
+        detail: `${tableFullText(result)}; nothing was applied`,
         retryAfterSeconds: Math.max(1, Math.ceil((result.waitMs ?? 0) / 1000)),
       };
     default:
-      throw new Error(`A write can't end in "${result.kind}"`);
+      throw new Error(`Unexpected result of a write: "${result.kind}"`);
   }
 }
 
-/** `revision` is the current one, 0 if the key is absent. */
+/** Describes a failed condition. `revision` is the key's current revision, or 0 if it is absent. */
 function conditionRefusal(revision: number): Refusal {
   const detail = revision === 0 ? "There is no such key" : `The key is at revision ${revision}`;
   return { code: "condition-failed", detail, members: { revision } };
@@ -215,7 +243,7 @@ function refusalResponse({ code, detail, members, retryAfterSeconds }: Refusal):
   return problem(code, detail, { members, retryAfterSeconds });
 }
 
-/** The response to a write that was refused when it was applied. Throws on any other result. */
+/** Renders a write that was rejected when it was applied. Throws on any other result. */
 export function refusedWrite(applied: Applied): Response {
   return refusalResponse(refusalOf(applied));
 }

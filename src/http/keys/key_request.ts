@@ -1,5 +1,5 @@
-// What a request to /key names and asks for, however it came: by itself, or among calls that travel together
-// (http/calls). Both ways make the same command of it, and the same identity, so that a retry may take the other one.
+// Request parsing shared by `/key` and the fast path of `POST /calls`. Both paths must derive the
+// same command and fingerprint from a request, because a retry may take the other path.
 
 import type { Condition, DeleteCommand, PutCommand } from "../../store/types.ts";
 import type { RequestIdentity } from "../idempotency.ts";
@@ -19,25 +19,25 @@ export const GET_PARAMETERS = [
   "snapshot",
   "moment",
 ];
-/** Of all other methods. */
+/** Query parameters of the methods other than GET and PUT. */
 export const KEY_PARAMETERS = ["key64"];
 
 interface Target {
-  /** One character per byte. */
+  /** The key, with one character per byte. */
   readonly key: string;
-  /** Path and query as they came. */
+  /** Path and query as received. */
   readonly pathAndQuery: string;
   readonly parameters: ReadonlyMap<string, string>;
 }
 
-/** Throws RequestError. */
+/** Parses the key and the `allowed` query parameters. Throws `RequestError`. */
 export function parseTarget(path: string, query: string, allowed: readonly string[]): Target {
   const parameters = query === "" ? NO_PARAMETERS : parseQuery(query, allowed);
   const pathAndQuery = query === "" ? path : `${path}?${query}`;
   const key64 = parameters.get("key64");
   if (path.length > PREFIX.length) {
     if (key64 !== undefined) {
-      throw new RequestError("invalid-key", "The key is given in the path and as key64");
+      throw new RequestError("invalid-key", "The key is given both in the path and as key64");
     }
     return { key: keyFromSegment(path.slice(PREFIX.length)), pathAndQuery, parameters };
   }
@@ -45,7 +45,7 @@ export function parseTarget(path: string, query: string, allowed: readonly strin
   return { key: keyFromBase64Url(key64), pathAndQuery, parameters };
 }
 
-/** What of a condition belongs to a request's identity. */
+/** Returns the parts of a condition that belong to the request fingerprint. */
 export function conditionDetails(
   condition: Condition | undefined,
 ): (string | number | undefined)[] {

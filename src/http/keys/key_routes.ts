@@ -1,5 +1,8 @@
-// /key/:key: the hot path, validated by hand. Owns the contract of GET, HEAD, PUT, DELETE and of
-// POST /key/:key/ttl and /increment. No method may throw or reject: what goes wrong is a problem document.
+// Handlers for single keys: GET, HEAD, PUT and DELETE on `/key/KEY`, and POST on its `/ttl`,
+// `/increment` and `/items`.
+//
+// This is the hot path, so requests are validated by hand rather than by a schema. Handlers must
+// never throw or reject: they return every error as a problem response.
 
 import { NO_BYTES } from "../../base/bytes.ts";
 import { ANSWER_CHUNK_SIZE_BYTES, ITEMS_BODY_SIZE_BYTES_MAX } from "../../base/limits.ts";
@@ -50,16 +53,16 @@ import { plainLength } from "../../store/mod.ts";
 import { inPieces } from "../pieces.ts";
 import { isJson, storedContentType } from "../value_format.ts";
 
-/** Of POST …/ttl and …/increment: a few numbers. */
+/** Body size limit of `POST …/ttl` and `…/increment`, which contain only a few numbers. */
 const POST_BODY_SIZE_BYTES_MAX = 1024;
 
 const NO_ROOM: Failure = failure(
   "overloaded",
   "none",
-  "clients have not taken earlier long answers",
+  "too many large responses are waiting for clients to read them",
 );
 
-/** Of the value in an answer. */
+/** Returns the uncompressed length of the value in a read result. */
 function lengthOf(answer: ItemsAnswer | Failure): number {
   const value = answer.ok ? answer.record?.value : undefined;
   return value === undefined ? 0 : plainLength(value);
@@ -85,12 +88,15 @@ export class KeyRoutes {
       const form = !raw ? "json" : acceptsZstd(headers.acceptEncoding) ? "zstd" : "bytes";
       const { service, answers } = this.#options;
       const isConditional = headers.ifMatch !== null || headers.ifNoneMatch !== null;
-      // Malformed conditions are refused before anything is read.
+      // Reject malformed conditions before reading.
       if (isConditional) readCondition(headers, 0, "", clusterMark(service));
       const options = requestOptionsOf(headers, this.#options.requestTimeoutMs);
       const page = pageWishOf(parameters);
       if (page !== undefined && (raw || bounds !== undefined)) {
-        throw new RequestError("invalid-parameter", "Pages come as JSON, from the leader");
+        throw new RequestError(
+          "invalid-parameter",
+          "Paginated reads cannot be combined with raw or stale reads",
+        );
       }
       const read = (): Promise<ItemsAnswer | Failure> =>
         page !== undefined
@@ -103,7 +109,7 @@ export class KeyRoutes {
       if (length > ANSWER_CHUNK_SIZE_BYTES) {
         const begun = answers.begin(client, length, options.timeoutMs);
         if (begun instanceof Promise) {
-          // Whoever waits for room holds nothing meanwhile.
+          // Drop the value while waiting for response memory, and read it again afterwards.
           answer = NO_ROOM;
           room = await begun;
           if (room !== undefined) answer = await read();
@@ -124,7 +130,8 @@ export class KeyRoutes {
         ? readCondition(headers, revision, tag, clusterMark(service))
         : "send";
       const response = renderRead(answer, verdict, form, tag, page && cursorOf(answer));
-      // Only a linearizable answer has a place in the partition's order (RULES 20).
+      // Only a linearizable read has a position in the partition's order (invariant:
+      // applied-index-order).
       if (stale === undefined) {
         response.headers.append("pontoon-applied", String(answer.appliedIndex));
       } else response.headers.append("pontoon-applied-at", String(answer.appliedIndex));
@@ -178,7 +185,7 @@ export class KeyRoutes {
     }
   }
 
-  /** Sets or clears a time to live, the value untouched. */
+  /** Sets or removes a key's TTL without changing its value. */
   touch(request: Request, path: string, query: string): Promise<Response> {
     return this.#post(request, path, query, "/ttl", (key, condition, body) => {
       const ttlMs = ttlMsOfBody(body);
@@ -190,7 +197,7 @@ export class KeyRoutes {
     });
   }
 
-  /** Adds to a number, and answers the new value. */
+  /** Adds to an integer value and returns the new value. */
   increment(request: Request, path: string, query: string): Promise<Response> {
     return this.#post(request, path, query, "/increment", (key, condition, body) => ({
       command: {
@@ -204,7 +211,7 @@ export class KeyRoutes {
     }));
   }
 
-  /** Adds items to a long value. */
+  /** Adds items to a large collection. */
   addItems(request: Request, path: string, query: string): Promise<Response> {
     return this.#post(request, path, query, "/items", (key, condition, body, parameters) => {
       const ttlMs = ttlMsOf(parameters.get("ttl"));
@@ -217,7 +224,10 @@ export class KeyRoutes {
     }, ITEMS_BODY_SIZE_BYTES_MAX);
   }
 
-  /** Answers a POST to what belongs to a key: `changeOf` reads the body. `sizeBytesMax` is given for a whole page. */
+  /**
+   * Handles a POST to a key's subresource. `changeOf` parses the body. `sizeBytesMax` is set only
+   * for a page of items.
+   */
   async #post(
     request: Request,
     path: string,
@@ -266,21 +276,21 @@ export class KeyRoutes {
   }
 }
 
-/** What a posted document asks for, and by what a retry of it is known. */
+/** A parsed POST: its command and the inputs of its fingerprint. */
 interface PostedChange {
   readonly command: Command;
   readonly details: (string | number | undefined)[];
   readonly hashed: Uint8Array;
 }
 
-/** A condition of one key as a transaction has it. */
+/** Converts a single-key condition to a transaction comparison. */
 function compareOf(key: string, condition: Condition): TxnCompare {
   return condition.kind === "revision"
     ? { target: "revision", key, operator: "=", revision: condition.revision }
     : { target: "exists", key, exists: condition.kind === "present" };
 }
 
-/** All that a put's request says beside its body. */
+/** A parsed PUT request, without its body. */
 interface PutRequest {
   readonly key: string;
   readonly pathAndQuery: string;
@@ -291,8 +301,8 @@ interface PutRequest {
 }
 
 /**
- * A put whose body is awaited, and then its outcome. TimeSlices of an object instead of an async function: that and
- * what they await would be four promises more for each put.
+ * A PUT in flight: it waits for the body and then for the write's result. It uses callbacks because
+ * an async function would allocate four more promises per put.
  */
 class Put implements BodyReceiver {
   readonly #routes: RouteParts;

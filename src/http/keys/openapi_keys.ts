@@ -1,5 +1,5 @@
-// /key's routes as OpenAPI sees them. They are validated by hand (key_routes.ts); this describes them, and
-// is loaded with the schema-driven routes only.
+// OpenAPI descriptions of the `/key` routes. `key_routes.ts` validates the requests by hand, so
+// this module is loaded only with the other schemas.
 
 import { z } from "@hono/zod-openapi";
 import {
@@ -25,13 +25,13 @@ import { IncrementMembers } from "../txn/operations.ts";
 const IncrementSchema = z.strictObject(IncrementMembers).openapi("Increment");
 const IncrementedSchema = z.object({
   ...KeyMembers,
-  value: z.string().openapi({ description: "The sum in decimal digits." }),
+  value: z.string().openapi({ description: "The new value, as a decimal string." }),
   revision: z.int(),
 }).openapi("Incremented");
 
 type Responses = RouteDescription["responses"];
 
-/** A problem response under a status, or `default`. */
+/** Describes a problem response. */
 export function problemResponse(description: string) {
   return { description, content: { [PROBLEM_TYPE]: { schema: ProblemSchema } } };
 }
@@ -40,24 +40,29 @@ export function json(description: string, schema: z.ZodType) {
   return { description, content: { "application/json": { schema } } };
 }
 
-/** Every code point takes a byte or more, so that a longer text is a longer key. */
+/**
+ * Schema of a key in the path. Its character limit is only an upper bound, since the real limit is
+ * in bytes.
+ */
 export const Key = z.string().min(1).max(KEY_SIZE_BYTES_MAX).regex(/^(?!\.{1,2}$)/).openapi({
-  description: "The key, 1 to 4096 bytes of UTF-8, percent-encoded; a slash as %2F; not . or ..",
+  description:
+    "The key: 1 to 4096 bytes of UTF-8, percent-encoded, with a slash as %2F. Cannot be . or ..",
 });
-/** Without padding, unused bits zero. */
+/** Matches canonical base64url: no padding, and unused bits set to zero. */
 const BASE64URL = /^(?:[\w-]{4})*(?:[\w-][AQgw]|[\w-]{2}[AEIMQUYcgkosw048])?$/;
 export const Key64 = z.string().min(2).max(Math.ceil(KEY_SIZE_BYTES_MAX * 4 / 3)).regex(BASE64URL)
   .openapi(
     {
       description:
-        "The key in base64url without padding: for . and .. and bytes that are not UTF-8.",
+        "The key in base64url without padding. Use it for . and .. and for keys that are not UTF-8.",
     },
   );
 
-/** Of every request for data. */
+/** Headers accepted by every data route. */
 export const RoutingHeaders = {
   "Pontoon-Forward": z.enum(["never", "redirect"]).optional().openapi({
-    description: "If another node leads: 421 or 307 instead of forwarding.",
+    description:
+      "If another node is the leader, return 421 (never) or 307 (redirect) instead of forwarding.",
   }),
   "Pontoon-Timeout-Ms": z.int().min(1).max(60_000).optional(),
 };
@@ -71,14 +76,15 @@ const keyedHeaders = {
   )
     .optional(),
   "Pontoon-Session": z.string().regex(SESSION).optional().openapi({
-    description: "SESSION;seq=N;ack=M with 32 hex digits, N from 1. Excludes Idempotency-Key.",
+    description:
+      "SESSION;seq=N;ack=M, where SESSION is 32 hex digits and N starts at 1. Cannot be combined with Idempotency-Key.",
   }),
 };
 
-/** Of writes without a condition. */
+/** Headers of writes that take no conditional headers. */
 export const KeyedHeaders = z.object(keyedHeaders);
 
-/** One revision as ETag gives it, or *. */
+/** Schema of `If-Match`: one revision in ETag form, or `*`. */
 const IfMatch = z.string().regex(/^(?:\*|"(?:0|[1-9]\d{0,15})")$/).optional().openapi({
   description: 'One revision ("7") or *.',
 });
@@ -93,29 +99,30 @@ const WriteHeaders = {
 const ReadHeaders = {
   ...RoutingHeaders,
   "Pontoon-Min-Applied": z.int().min(0).optional().openapi({
-    description: "With stale: the replica must have applied this log index.",
+    description: "For stale reads: the log index that the replica must have applied.",
   }),
   "If-Match": IfMatch,
   "If-None-Match": z.string().regex(ENTITY_TAGS).optional().openapi({
-    description: "* or a list of entity tags: 304 if the key's is among them.",
+    description: "* or a list of ETags. The response is 304 if one of them matches.",
   }),
 };
 
 const ReadQuery = {
   raw: z.enum(["", "true", "false"]).optional().openapi({
-    description: "The bare bytes instead of JSON.",
+    description: "Return the raw bytes instead of a JSON record.",
   }),
   consistency: z.enum(["linearizable", "stale"]).optional(),
   maxStaleness: z.int().min(0).max(STALENESS_MS_MAX).optional().openapi({
-    description: "With stale: milliseconds; what is older is read from the leader.",
+    description:
+      "For stale reads: maximum staleness in milliseconds. If the replica is staler, the leader is read.",
   }),
 };
 
 const PageQuery = {
   limit: z.int().min(1).max(ITEMS_PAGE_MAX).optional().openapi({
-    description: "Items of a structure at most, as a document with these alone; `next` goes on.",
+    description: "Maximum number of collection items to return. Continue with the `next` cursor.",
   }),
-  after: z.string().optional().openapi({ description: "The `next` of the page before." }),
+  after: z.string().optional().openapi({ description: "The `next` cursor of the previous page." }),
   snapshot: z.string().optional().openapi({
     description: "The `snapshot` of a scan to read from.",
   }),
@@ -126,43 +133,48 @@ const PageQuery = {
 
 const PutQuery = {
   ttl: z.number().min(TTL_SECONDS_MIN).max(TTL_SECONDS_MAX).optional().openapi({
-    description: "Seconds to live, fractions allowed.",
+    description: "TTL in seconds. Fractions are allowed.",
   }),
 };
 
 const common: Responses = {
-  307: { description: "The leader's address in Location, as Pontoon-Forward: redirect asked." },
-  400: problemResponse("The request is malformed; `detail` says where."),
+  307: {
+    description:
+      "With Pontoon-Forward: redirect, another node is the leader. Location has its URL.",
+  },
+  400: problemResponse("The request is malformed. `detail` gives the reason."),
   414: problemResponse("The key is too long."),
-  421: problemResponse("Another node leads, and Pontoon-Forward: never forbids forwarding."),
-  500: problemResponse("A fault of the node; a write's outcome is unknown."),
-  503: problemResponse("Definitely not applied."),
+  421: problemResponse(
+    "Another node is the leader, and Pontoon-Forward: never forbids forwarding.",
+  ),
+  500: problemResponse("Internal error. The outcome of a write is unknown."),
+  503: problemResponse("The request was not applied."),
 };
 
 const writeResponses: Responses = {
   ...common,
-  409: problemResponse("The session has acknowledged this sequence already."),
-  412: problemResponse("The condition failed; `revision` is the current one."),
-  422: problemResponse("The idempotency key was used for another request."),
-  429: problemResponse("No further outcome can be remembered just now."),
+  409: problemResponse("The session has already acknowledged this sequence number."),
+  412: problemResponse("The condition failed. `revision` is the key's current revision."),
+  422: problemResponse("The idempotency key was already used for a different request."),
+  429: problemResponse("The idempotency table is full."),
   504: problemResponse("The outcome is unknown."),
 };
 
 const readResponses: Responses = {
   ...common,
   200: {
-    description: "The record, or its bare bytes. ETag is its revision.",
+    description: "The record, or its raw bytes. The ETag identifies its revision.",
     content: {
       "application/json": { schema: RecordSchema },
       "application/octet-stream": { schema: z.string().openapi({ format: "binary" }) },
     },
   },
-  304: { description: "The revision is among If-None-Match." },
-  404: problemResponse("There is no such key."),
-  412: problemResponse("If-Match does not hold."),
+  304: { description: "If-None-Match matches the current revision." },
+  404: problemResponse("The key does not exist."),
+  412: problemResponse("If-Match does not match the current revision."),
 };
 
-/** A POST to what belongs to a key. */
+/** Describes a POST to a key's subresource. */
 function posted(
   schema: z.ZodType,
   responses: Responses,
@@ -181,7 +193,7 @@ function posted(
   };
 }
 
-/** By route; the key itself is described by its path (description/api.ts). */
+/** Descriptions by route. `description/api.ts` adds the key parameter. */
 export const keyDescriptions = {
   get: {
     request: { query: z.object({ ...ReadQuery, ...PageQuery }), headers: z.object(ReadHeaders) },
@@ -193,11 +205,11 @@ export const keyDescriptions = {
       headers: z.object({
         ...WriteHeaders,
         "If-None-Match": z.literal("*").optional().openapi({
-          description: "Only if the key is absent.",
+          description: "Write only if the key is absent.",
         }),
       }),
       body: {
-        description: "The value, kept byte for byte with its content type.",
+        description: "The value. It is stored verbatim, with its content type.",
         content: { "*/*": { schema: z.string().openapi({ format: "binary" }) } },
       },
     },
@@ -205,7 +217,7 @@ export const keyDescriptions = {
       ...writeResponses,
       200: json("Replaced.", WrittenSchema),
       201: json("Created.", WrittenSchema),
-      408: problemResponse("The body stalled."),
+      408: problemResponse("The request body timed out."),
       413: problemResponse("The value is too large."),
       415: problemResponse("Content-Encoding is not supported."),
     },
@@ -215,24 +227,24 @@ export const keyDescriptions = {
     responses: {
       ...writeResponses,
       200: json("Removed.", DeletedSchema),
-      404: problemResponse("There is no such key."),
+      404: problemResponse("The key does not exist."),
     },
   },
   ttl: posted(TimeToLiveSchema, {
-    200: json("Done; the key has a new revision.", TouchedSchema),
-    404: problemResponse("There is no such key."),
+    200: json("The TTL was changed, and the key has a new revision.", TouchedSchema),
+    404: problemResponse("The key does not exist."),
   }),
   items: posted(
     z.unknown(),
     {
-      200: json("Added; the key has a new revision.", WrittenSchema),
+      200: json("The items were added, and the key has a new revision.", WrittenSchema),
       201: json("Created.", WrittenSchema),
-      409: problemResponse("Some of the items are there, or the value is of another type."),
+      409: problemResponse("Some of the items already exist, or the value has the wrong type."),
     },
     "application/x-redis-hash+json",
   ),
   increment: posted(IncrementSchema, {
-    200: json("Done; the key has a new revision.", IncrementedSchema),
-    409: problemResponse("The value is no number, or the sum is beyond its bounds."),
+    200: json("The value was incremented, and the key has a new revision.", IncrementedSchema),
+    409: problemResponse("The value is not a number, or the result is out of range."),
   }),
 } satisfies Readonly<Record<string, RouteDescription>>;

@@ -1,4 +1,5 @@
-// Times to live as requests give them: seconds, fractions allowed, kept in whole milliseconds.
+// Parses TTLs. Requests give them in seconds, fractions allowed, and they are rounded to
+// milliseconds.
 
 import { TTL_MS_MAX } from "../../base/limits.ts";
 import { jsonOf } from "../json/document.ts";
@@ -7,16 +8,18 @@ import { RequestError } from "../problem.ts";
 export const TTL_SECONDS_MIN = 0.001;
 export const TTL_SECONDS_MAX = TTL_MS_MAX / 1000;
 
-/** Milliseconds of a number of seconds; undefined if out of bounds. */
+/** Converts seconds to milliseconds. Returns undefined if the TTL is out of range. */
 function ttlMsOfSeconds(seconds: number): number | undefined {
   return seconds >= TTL_SECONDS_MIN && seconds <= TTL_SECONDS_MAX
     ? Math.round(seconds * 1000)
     : undefined;
 }
 
-const BOUNDS = `it takes seconds from ${TTL_SECONDS_MIN} to ${TTL_SECONDS_MAX}, fractions allowed`;
+const BOUNDS = `must be seconds from ${TTL_SECONDS_MIN} to ${TTL_SECONDS_MAX}, fractions allowed`;
 
-/** Milliseconds of `?ttl=SECONDS`; undefined if absent. Throws RequestError. */
+/**
+ * Parses `?ttl=SECONDS` into milliseconds, or returns undefined if absent. Throws `RequestError`.
+ */
 export function ttlMsOf(text: string | undefined): number | undefined {
   if (text === undefined) return undefined;
   const ttlMs = /^\d{1,12}(?:\.\d{1,9})?$/.test(text) ? ttlMsOfSeconds(Number(text)) : undefined;
@@ -24,12 +27,18 @@ export function ttlMsOf(text: string | undefined): number | undefined {
   return ttlMs;
 }
 
-/** Milliseconds of a body `{"ttl":SECONDS}`; undefined for `{"ttl":null}`. Throws RequestError. */
+/**
+ * Parses the body `{"ttl":SECONDS}` into milliseconds, or returns undefined for `{"ttl":null}`.
+ * Throws `RequestError`.
+ */
 export function ttlMsOfBody(body: Uint8Array): number | undefined {
   const document = jsonOf(body);
   const members = typeof document === "object" && document !== null ? Object.entries(document) : [];
   if (members.length !== 1 || members[0][0] !== "ttl") {
-    throw new RequestError("invalid-body", 'It takes {"ttl":SECONDS}, or {"ttl":null} for none');
+    throw new RequestError(
+      "invalid-body",
+      'The body must be {"ttl":SECONDS}, or {"ttl":null} to remove the TTL',
+    );
   }
   const seconds = members[0][1];
   if (seconds === null) return undefined;

@@ -1,5 +1,6 @@
-// Serves DELETE /keys, which clears a range of any size in steps, in every partition that may hold its
-// keys. The operation is not atomic, and a partition that has started continues without the client.
+// Handles `DELETE /keys`: incremental deletion of a key range of any size, in every partition that
+// can hold it. The deletion is not atomic, and a partition that has started continues if the client
+// disconnects.
 
 import { failure } from "../../node/failure.ts";
 import { RequestOutcome } from "../../node/request_outcome.ts";
@@ -14,10 +15,10 @@ import { parseQuery, splitUrl } from "../request_key.ts";
 import { refuseConditions } from "../unmet_headers.ts";
 import { SCAN_PATH } from "./scan_route.ts";
 
-/** The media type parameter with which a client asks for the log index at which each partition finished. */
+/** `Accept` parameter that requests the log index at which each partition finished. */
 const WANTS_APPLIED = /;\s*applied=true\b/;
 
-/** Answers DELETE /keys. Rejects with RequestError. */
+/** Handles `DELETE /keys`. Rejects with `RequestError`. */
 export async function handleClear(
   request: Request,
   { service, digest, requestTimeoutMs }: RouteParts,
@@ -26,7 +27,7 @@ export async function handleClear(
   if (parameters.size === 0) {
     throw new RequestError(
       "invalid-parameter",
-      "Name the keys to be removed by prefix, or by start and end; ?prefix= means all of them",
+      "Specify the keys to delete with prefix, or with start and end; ?prefix= selects all keys",
     );
   }
   const headers = new RequestHeaders(request.headers);
@@ -80,7 +81,7 @@ function renderCleared(answers: readonly WriteAnswer[], withApplied: boolean): R
   let deletedCount: number | undefined = 0;
   for (const { applied: { result } } of answers) {
     const count = result.kind === "cleared" ? result.deletedCount : undefined;
-    // A count that a partition no longer remembers is unknown, not 0.
+    // If a partition's cached result no longer has its count, the total is unknown.
     if (count === undefined) deletedCount = undefined;
     else if (deletedCount !== undefined) deletedCount += count;
   }

@@ -1,4 +1,4 @@
-// /keys in the OpenAPI document; scan_request.ts validates its requests.
+// OpenAPI descriptions of the `/keys` routes. Their handlers validate the requests by hand.
 
 import { z } from "@hono/zod-openapi";
 import { SCAN_LIMIT_MAX, STALENESS_MS_MAX } from "../../base/limits.ts";
@@ -9,25 +9,27 @@ import { LINES_TYPE } from "./scan_route.ts";
 
 const Flag = z.enum(["", "true", "false"]).optional();
 
-/** A bound as text or in base64url, at most one of the two. */
+/** Describes a bound that can be given either as text or in base64url. */
 function bytes(name: string, description: string) {
   return {
     [name]: z.string().optional().openapi({ description }),
-    [`${name}64`]: z.string().optional().openapi({ description: `${name} in base64url, instead.` }),
+    [`${name}64`]: z.string().optional().openapi({
+      description: `Alternative to ${name}, in base64url.`,
+    }),
   };
 }
 
 const Range = {
-  ...bytes("prefix", "Only keys that begin with it."),
-  ...bytes("start", "Only keys from it on."),
-  ...bytes("end", "Only keys before it."),
+  ...bytes("prefix", "Only keys with this prefix."),
+  ...bytes("start", "Inclusive lower bound."),
+  ...bytes("end", "Exclusive upper bound."),
 };
 
 const Applied = z.record(z.string(), z.int()).openapi({
-  description: "By partition: the log index at which this answer first read it.",
+  description: "For each partition, the log index at which this request first read it.",
 });
 const WatchCursor = z.string().openapi({
-  description: "GET /watch?after=… goes on where this scan began, without a gap.",
+  description: "Cursor for GET /watch?after=… that delivers every change since the scan started.",
 });
 
 const SnapshotFields = {
@@ -44,7 +46,7 @@ const PageSchema = z.union([
   z.object({
     keys: z.array(z.union([RecordSchema, KeyRecordSchema])),
     cursor: z.string().nullable().openapi({
-      description: "Goes on after the last key; null: done.",
+      description: "Cursor for the next page, or null if the scan is complete.",
     }),
     watchCursor: WatchCursor,
     applied: Applied,
@@ -55,19 +57,23 @@ const PageSchema = z.union([
 
 const scan: RouteDescription = {
   description:
-    "Each partition's part of a page is linearizable; a whole scan is no snapshot: a key " +
-    "that is there throughout shows exactly once, one that changes meanwhile may show either state. " +
+    "Each partition's part of a page is linearizable, but by default the scan as a whole is not a " +
+    "snapshot. A key that exists throughout is returned exactly once, and a key that changes during " +
+    "the scan may be returned in either state. " +
     "With `snapshot=new`, all pages are read from one consistent snapshot.",
   request: {
     query: z.object({
       ...Range,
       limit: z.int().min(1).max(SCAN_LIMIT_MAX).optional().openapi({
-        description: "Default 1000; lines: no limit. A page of large values may be shorter.",
+        description:
+          "Maximum number of records. Default: 1000, or unlimited for NDJSON. A page of large values may be shorter.",
       }),
-      cursor: z.string().optional().openapi({ description: "Of a scan with equal parameters." }),
+      cursor: z.string().optional().openapi({
+        description: "The `cursor` of the previous page. The other parameters must be the same.",
+      }),
       reverse: Flag,
-      keysOnly: Flag.openapi({ description: "Records without their values." }),
-      countOnly: Flag.openapi({ description: "The number of records only." }),
+      keysOnly: Flag.openapi({ description: "Omit the values." }),
+      countOnly: Flag.openapi({ description: "Return only the number of records." }),
       consistency: z.enum(["linearizable", "stale"]).optional(),
       maxStaleness: z.int().min(0).max(STALENESS_MS_MAX).optional(),
       snapshot: z.string().optional().openapi({
@@ -79,43 +85,48 @@ const scan: RouteDescription = {
   },
   responses: {
     200: {
-      description: "A page; or, if Accept asks for it, one record a line, then a line " +
-        '{"done":true,"cursor","count","watchCursor","applied"}, or {"error":Problem,"cursor"}.',
+      description:
+        "A JSON page or, if Accept requests NDJSON, one record per line followed by a final line " +
+        '{"done":true,"cursor","count","watchCursor","applied"} or {"error":Problem,"cursor"}.',
       content: {
         "application/json": { schema: PageSchema },
         [LINES_TYPE]: { schema: z.string() },
       },
     },
-    400: problemResponse("The request is malformed; invalid-cursor: not one of this scan."),
-    409: problemResponse("feature-level: not every node knows moments."),
-    410: problemResponse("history-gone: the moment is not kept any more."),
+    400: problemResponse(
+      "The request is malformed, or the cursor belongs to another scan (invalid-cursor).",
+    ),
+    409: problemResponse("feature-level: not every node supports snapshot scans yet."),
+    410: problemResponse("history-gone: the snapshot is no longer available."),
     414: problemResponse("A bound is too long."),
-    503: problemResponse("A partition can't be read just now."),
+    503: problemResponse("A partition is unavailable."),
   },
 };
 
 const clear: RouteDescription = {
   description:
-    "In steps, not atomically: readers see some keys gone and others not yet. What is written " +
-    "after the request was taken stays. The answer comes when all is done; what has begun goes on without " +
-    "a client, too. At least one parameter is needed; an empty prefix means all keys.",
+    "The deletion is incremental and not atomic: readers may see a partly deleted range. Keys " +
+    "written after the request was accepted are not deleted. The response is sent on completion, " +
+    "and a deletion that has started continues if the client disconnects. At least one parameter " +
+    "is required; an empty prefix selects all keys.",
   request: {
     query: z.object(Range),
     headers: KeyedHeaders,
   },
   responses: {
     200: {
-      description: "All of them are gone.",
+      description: "The range was deleted.",
       content: {
         "application/json": {
           schema: z.object({
             cleared: z.literal(true),
             deletedCount: z.int().optional().openapi({
-              description: "Absent on a late replay, which does not remember it.",
+              description:
+                "Absent if the response is a late replay whose count is no longer cached.",
             }),
             applied: Applied.optional().openapi({
               description:
-                "With `Accept: application/json; applied=true`: by partition, a log index at which the keys were gone.",
+                "With `Accept: application/json; applied=true`: for each partition, a log index at which the deletion was complete.",
             }),
           }).openapi("Cleared"),
         },
@@ -123,10 +134,10 @@ const clear: RouteDescription = {
     },
     400: problemResponse("The request is malformed."),
     414: problemResponse("A bound is too long."),
-    429: problemResponse("Too many ranges are being cleared."),
-    503: problemResponse("Definitely nothing was removed."),
+    429: problemResponse("Too many range deletions are in progress."),
+    503: problemResponse("Nothing was deleted."),
     504: problemResponse(
-      "It is not done yet; under the same idempotency key it can be waited for.",
+      "The deletion may still be in progress. Retry with the same idempotency key to wait for it.",
     ),
   },
 };

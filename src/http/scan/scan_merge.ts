@@ -1,6 +1,8 @@
-// Merges the partitions' records into one ordered sequence, with one page of each source in memory at most: a source is
-// all partitions that one node answers for together. A page is asked for when the previous one is used up, so the
-// partitions are read no faster than the client reads.
+// K-way merge of the partitions' records into one sequence in key order.
+//
+// A source is a set of partitions that one node serves in a single page. At most one page per
+// source is in memory, and the next is fetched only when it is exhausted, so the client's read rate
+// provides backpressure.
 
 import { Heap } from "../../base/heap.ts";
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
@@ -8,16 +10,16 @@ import type { Failure, JointPage, JointPages, RangeRest } from "../../node/servi
 import { contentLength } from "../../store/mod.ts";
 import type { RecordView } from "../../store/types.ts";
 
-/** Reads the next page of some partitions. */
+/** Fetches the next pages of a set of partitions. */
 export type FetchPages = (rest: RangeRest) => Promise<JointPages>;
 
-/** A record, and the partition time of the page it came in. */
+/** A record with the partition time at which it was read. */
 export interface Scanned {
   readonly record: RecordView;
   readonly timeMs: number;
 }
 
-/** A page, and the place of its next record. */
+/** A page and the index of its next record. */
 interface Source {
   readonly page: JointPage;
   index: number;
@@ -25,9 +27,9 @@ interface Source {
 
 export class ScanMerge {
   readonly #fetch: FetchPages;
-  /** By the sources' next keys. *Invariant:* each has a record left. */
+  /** Sources ordered by their next key. Invariant: each has at least one record left. */
   readonly #sources: Heap<Source>;
-  /** What comes next in these partitions is not known. The merge waits for them. */
+  /** Ranges whose next page must be fetched before the merge can continue. */
   #wanted: RangeRest[];
   readonly #applied = new Map<PartitionId, LogIndex>();
 
@@ -38,17 +40,17 @@ export class ScanMerge {
     this.#sources = new Heap((a, b) => reverse ? keyOf(a) > keyOf(b) : keyOf(a) < keyOf(b));
   }
 
-  /** The applied index of each partition at its first page. */
+  /** Applied index of each partition at its first page. */
   get applied(): ReadonlyMap<PartitionId, LogIndex> {
     return this.#applied;
   }
 
-  /** Whether all records were taken. */
+  /** Whether all records have been taken. */
   get done(): boolean {
     return this.#sources.first === undefined && this.#wanted.length === 0;
   }
 
-  /** Fetches the pages that the merge waits for. Resolves with a failure if one can't be had. */
+  /** Fetches the pages that the merge needs. Resolves to the first failure, if any. */
   async fill(): Promise<Failure | undefined> {
     while (this.#wanted.length > 0) {
       const wanted = this.#wanted;
@@ -67,13 +69,13 @@ export class ScanMerge {
       if (!this.#applied.has(partition)) this.#applied.set(partition, appliedIndex);
     }
     if (page.records.length > 0) this.#sources.push({ page, index: 0 });
-    // A page may be empty, if all records that it looked at have expired.
+    // A page can be empty if all records that it examined have expired.
     else this.#wanted.push(...page.rest);
   }
 
   /**
-   * Takes up to `limit` records in order, ending early where a page is used up or `sizeBytesMax` is
-   * reached. Call after a {@linkcode fill} that was not prevented.
+   * Takes up to `limit` records in order, stopping early when a page is exhausted or `sizeBytesMax`
+   * is reached. Call it after a successful {@linkcode fill}.
    */
   take(limit: number, sizeBytesMax: number): Scanned[] {
     const taken: Scanned[] = [];

@@ -1,5 +1,5 @@
-// The request of GET /keys, from its query and its cursor. A cursor holds the last key that was sent, a hash of the
-// parameters that it belongs to, and the applied index of each partition when the scan first read it.
+// Parses the query and cursor of `GET /keys`. A scan cursor holds the last key returned, a hash of
+// the scan's parameters, and the applied index at which the scan first read each partition.
 
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import { latin1FromBytes, utf8Bytes } from "../../base/bytes.ts";
@@ -36,23 +36,23 @@ const PARAMETERS_HASH_BYTES = 8;
 export type FirstApplied = ReadonlyMap<PartitionId, LogIndex>;
 
 export interface ScanRequest {
-  /** The range that is left, after the cursor. */
+  /** The remaining range, after the cursor. */
   readonly range: KeyRange;
   readonly prefix: string;
   readonly reverse: boolean;
   readonly want: PageQuery["want"];
-  /** Infinity: no limit. */
+  /** Maximum number of records, or `Infinity`. */
   readonly limit: number;
-  /** The name of a kept moment; `new`: one is to be found. */
+  /** ID of the snapshot to read, or `new` to create one. */
   readonly moment: string | undefined;
   readonly consistency: Consistency;
-  /** From the cursor; empty at the beginning. */
+  /** Indexes carried by the cursor. Empty on the first page. */
   readonly firstApplied: FirstApplied;
-  /** Hash of the parameters that a cursor belongs to. */
+  /** Hash of the parameters that must stay the same across pages. */
   readonly parametersHash: string;
 }
 
-/** Throws RequestError. */
+/** Parses the `snapshot` parameter or its alias `moment`. Throws `RequestError`. */
 export function momentOf(parameters: ReadonlyMap<string, string>): string | undefined {
   if (parameters.has("snapshot") && parameters.has("moment")) {
     throw new RequestError("invalid-parameter", "Cannot use both snapshot and its alias moment");
@@ -67,12 +67,12 @@ function limitOf(text: string | undefined): number | undefined {
   if (text === undefined) return undefined;
   const limit = /^\d{1,6}$/.test(text) ? Number(text) : 0;
   if (limit < 1 || limit > SCAN_LIMIT_MAX) {
-    throw new RequestError("invalid-parameter", `limit=${text}: it takes 1 to ${SCAN_LIMIT_MAX}`);
+    throw new RequestError("invalid-parameter", `limit=${text}: must be 1 to ${SCAN_LIMIT_MAX}`);
   }
   return limit;
 }
 
-/** The request, `lines` if it asks for NDJSON. Throws RequestError. */
+/** Parses a scan request. `lines` is true if the client accepts NDJSON. Throws `RequestError`. */
 export function scanRequestOf(
   parameters: ReadonlyMap<string, string>,
   lines: boolean,
@@ -89,12 +89,15 @@ export function scanRequestOf(
   if (countOnly && (keysOnly || limit !== undefined || cursor !== undefined || lines)) {
     throw new RequestError(
       "invalid-parameter",
-      "countOnly counts the whole range: it takes no keysOnly, limit, cursor or NDJSON",
+      "countOnly counts the entire range and cannot be combined with keysOnly, limit, cursor or NDJSON",
     );
   }
   const moment = momentOf(parameters);
   if (moment !== undefined && parameters.has("consistency")) {
-    throw new RequestError("invalid-parameter", "A moment is read from the leaders that keep it");
+    throw new RequestError(
+      "invalid-parameter",
+      "A snapshot is read from the leaders and cannot be combined with consistency",
+    );
   }
   const range = rangeOf(prefix, start, end);
   const parametersHash = hashOf(digest, [range.start, range.end ?? null, reverse, keysOnly]);
@@ -125,11 +128,11 @@ function rangeBehind(range: KeyRange, lastKey: Key, reverse: boolean): KeyRange 
   if (lastKey < range.start || (range.end !== undefined && lastKey >= range.end)) {
     throw new RequestError("invalid-cursor", "The cursor points outside the range of this scan");
   }
-  // The next possible key is the last one with a zero byte after it.
+  // The immediate successor of a key is that key followed by a zero byte.
   return reverse ? { ...range, end: lastKey } : { ...range, start: lastKey + "\0" };
 }
 
-/** Everything up to these log indexes, as places in the partitions' histories. */
+/** Converts applied indexes to history positions, in ascending partition order. */
 export function positionsAt(applied: FirstApplied): PartitionPosition[] {
   return [...applied].sort(([a], [b]) => a - b).map(([partition, index]) => {
     const revision: number = index; // a revision is the log index of the change
@@ -137,7 +140,7 @@ export function positionsAt(applied: FirstApplied): PartitionPosition[] {
   });
 }
 
-/** The cursor of a scan that goes on after `lastKey`. */
+/** Encodes the cursor that continues a scan after `lastKey`. */
 export function scanCursor(
   request: ScanRequest,
   lastKey: Key,
@@ -158,10 +161,10 @@ function scanCursorOf(
     positions: reader.positions(),
   }));
   if (cursor === undefined || cursor.tag !== SCAN_TAG) {
-    throw new RequestError("invalid-cursor", "The cursor is none that GET /keys gave");
+    throw new RequestError("invalid-cursor", "The cursor was not issued by GET /keys");
   }
   if (cursor.hash !== parametersHash) {
-    throw new RequestError("invalid-cursor", "The cursor belongs to a scan of other parameters");
+    throw new RequestError("invalid-cursor", "The cursor belongs to a scan with other parameters");
   }
   const firstApplied = new Map<PartitionId, LogIndex>();
   for (const { partition, position } of cursor.positions) {

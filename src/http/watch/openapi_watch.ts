@@ -1,4 +1,4 @@
-// /watch in the OpenAPI document; watch_route.ts validates its requests.
+// OpenAPI descriptions of the `/watch` routes. `watch_route.ts` validates the requests.
 
 import { z } from "@hono/zod-openapi";
 import type { RouteDescription } from "../description/checked_route.ts";
@@ -8,94 +8,105 @@ import { PROGRESS_INTERVAL_MS } from "./watch_session.ts";
 
 const SelectorParameters = {
   prefix: z.string().optional().openapi({
-    description: "Keys that begin with it; may be empty.",
+    description: "Watch the keys with this prefix, which may be empty.",
   }),
-  prefix64: z.string().optional().openapi({ description: "prefix in base64url, instead." }),
-  key: z.string().optional().openapi({ description: "One key. Excludes prefix." }),
-  key64: z.string().optional().openapi({ description: "key in base64url, instead." }),
+  prefix64: z.string().optional().openapi({
+    description: "Alternative to `prefix`, in base64url.",
+  }),
+  key: z.string().optional().openapi({
+    description: "Watch one key. Cannot be combined with `prefix`.",
+  }),
+  key64: z.string().optional().openapi({ description: "Alternative to `key`, in base64url." }),
   after: z.string().optional().openapi({
-    description: "A cursor: an event's id, or the watchCursor of GET /keys. Default: from now on.",
+    description:
+      "Cursor to resume after: an event's id, or the watchCursor of GET /keys. Default: the current state.",
   }),
 };
 
 const watch: RouteDescription = {
   description:
-    "Events: put, delete, expire (data as a record, or the key and its revision, with `partition`); " +
-    `progress (at once when the watch is in place, then every ${
-      PROGRESS_INTERVAL_MS / 1000
-    } s while nothing else is sent: ` +
-    "`applied` by partition); bye (the node stops) and error (a problem document) end the stream. " +
-    "Each event's id is a cursor: sent as Last-Event-ID to any node, it goes on after that event. In " +
-    "order within a partition, without gap or duplicate.",
+    "The events put, delete and expire carry `partition` and either the record or its key and " +
+    "revision. A progress event carries `applied` for each partition, and is sent when the watch " +
+    `is established and after every ${PROGRESS_INTERVAL_MS / 1000} s of inactivity. The events ` +
+    "bye (the node is stopping) and error (problem details) end the stream. Each event's id is a " +
+    "cursor: send it as Last-Event-ID to any node to resume after that event. Within a partition, " +
+    "events are delivered in order, without gaps or duplicates.",
   request: {
     query: z.object({
       ...SelectorParameters,
       until: z.literal("now").optional().openapi({
         description:
-          "Answers every change after the cursor that was committed when the request came, without ids, " +
-          "and ends with the event `end`: its id is the next cursor, and `applied` tells how far each " +
-          "partition was read. One that has no leader is left out there, and keeps its place in the " +
-          "cursor. An answer without `end` is not whole: ask again with the same cursor.",
+          "Polls instead of streaming. Returns, without ids, every change after the cursor that was " +
+          "committed when the request arrived. The final event `end` has the next cursor as its id, and " +
+          "its `applied` shows how far each partition was read. A partition without a leader is omitted " +
+          "from `applied` and keeps its position in the cursor. A response without `end` is incomplete: " +
+          "retry with the same cursor.",
       }),
       keysOnly: z.enum(["true", "false"]).optional().openapi({
-        description: "With until: events have the key and its revision only.",
+        description: "With `until`: events contain only the key and its revision.",
       }),
       name: z.string().optional().openapi({
         description:
-          "Makes a stream that carries several watches: this one's events have a field `watch` with " +
-          "this name, and POST /watch adds others.",
+          "Opens a multiplexed stream. This watch's events have a `watch` field with this name, and POST /watch adds further watches.",
       }),
     }),
     headers: z.object({
       ...RoutingHeaders,
-      "Last-Event-ID": z.string().optional().openapi({ description: "Goes before `after`." }),
+      "Last-Event-ID": z.string().optional().openapi({
+        description: "Cursor to resume after. Takes precedence over `after`.",
+      }),
     }),
   },
   responses: {
     200: {
-      description: "The stream. One that carries several watches is named in Pontoon-Stream.",
+      description: "The event stream. For a multiplexed stream, Pontoon-Stream has its ID.",
       content: { [EVENTS_TYPE]: { schema: z.string() } },
     },
-    400: problemResponse("The request is malformed; invalid-cursor: not one of this watch."),
+    400: problemResponse(
+      "The request is malformed, or the cursor is invalid for this watch (invalid-cursor).",
+    ),
     410: problemResponse("history-gone: scan, then watch from that scan's watchCursor."),
     414: problemResponse("The key or prefix is too long."),
-    503: problemResponse("A partition can't be read just now, or there are too many streams."),
+    503: problemResponse("A partition is unavailable, or too many streams are open."),
   },
 };
 
 const SharedParameters = {
   stream: z.string().openapi({
-    description: "Pontoon-Stream of an open stream, of the same node.",
+    description: "The Pontoon-Stream ID of an open stream on this node.",
   }),
-  name: z.string().openapi({ description: "The watch's name on it: letters, digits, - and _." }),
+  name: z.string().openapi({
+    description: "Name of the watch within the stream: letters, digits, - and _.",
+  }),
 };
 
 const noStream = problemResponse(
-  "The node has no such stream: it has ended, or is another node's.",
+  "The stream has ended or belongs to another node.",
 );
 
 export const watchDescriptions = {
   watch,
   add: {
-    description: "Its events come there, with the field `watch`. Refused as GET /watch would be.",
+    description:
+      "The watch's events are sent on the stream, with a `watch` field. Errors are the same as for GET /watch.",
     request: {
       query: z.object({ ...SharedParameters, ...SelectorParameters }),
       headers: z.object(RoutingHeaders),
     },
     responses: {
-      204: { description: "The watch is in place." },
-      400: problemResponse("The request is malformed, or the name is taken."),
+      204: { description: "The watch is established." },
+      400: problemResponse("The request is malformed, or the name is already in use."),
       404: noStream,
       410: problemResponse("history-gone: scan, then watch from that scan's watchCursor."),
       414: problemResponse("The key or prefix is too long."),
-      503: problemResponse("A partition can't be read just now, or there are too many streams."),
+      503: problemResponse("A partition is unavailable, or too many streams are open."),
     },
   },
   remove: {
-    description: "The stream ends with its last watch.",
+    description: "The stream ends when its last watch is removed.",
     request: { query: z.object(SharedParameters) },
     responses: {
-      204: { description: "It has ended, or there was none of that name." },
+      204: { description: "The watch was removed or did not exist." },
       400: problemResponse("The request is malformed."),
       404: noStream,
     },

@@ -1,24 +1,25 @@
-// The text of progress events. Idle watchers of the same partitions are at the same positions and get their events at
-// about the same time, so one text serves them all. It must never be given for other positions.
+// Formats watch progress events, with a single-entry cache. Idle watchers of the same partitions
+// have the same positions and get progress events at about the same time, so they can share one
+// string.
 
 import { type PartitionPosition, watchCursor } from "../positions.ts";
 import { WHOLE_REVISION } from "../../store/mod.ts";
 
-/** One event of a stream. `id` is the cursor for the events after it. */
+/** Formats a server-sent event. `id` is the cursor for resuming after it. */
 export function eventText(event: string, id: string, data: string): string {
   return `event: ${event}\nid: ${id}\ndata: ${data}\n\n`;
 }
 
-/** Makes progress events and keeps the last one. */
+/** Formats progress events and caches the last one. */
 export class ProgressTexts {
   #positions: readonly PartitionPosition[] = [];
   #mark = "";
   #text = "";
 
-  /** The event for a client that has got everything it watches up to `positions`. `mark` ends its cursor. */
+  /** Returns the progress event for `positions`. `mark` is the cursor's cluster ID suffix. */
   of(positions: readonly PartitionPosition[], mark = ""): string {
     if (this.#text === "" || mark !== this.#mark || !isSame(positions, this.#positions)) {
-      // A copy: the caller changes its list.
+      // Copy the array, because the caller mutates it.
       this.#positions = [...positions];
       this.#mark = mark;
       this.#text = progressText(positions, mark);

@@ -1,6 +1,8 @@
-// One event stream: reads each watched partition from its position on and sends the client the events, in order within
-// each partition, as fast as the client reads. Owns positions and cursors; a cursor must never skip an event that was
-// not sent.
+// A single watch: follows the history of each watched partition and writes the changes to a
+// server-sent event stream, in order within each partition and with backpressure from the client.
+//
+// Invariant: a cursor never skips an event. A position advances past an event only when that event
+// is queued, and each event's ID encodes the positions at that point.
 
 import { utf8Bytes } from "../../base/bytes.ts";
 import type { PartitionId } from "../../base/ids.ts";
@@ -13,35 +15,41 @@ import { type AnyProblemCode, failureProblem, problemDocument } from "../problem
 import { eventText, type ProgressTexts } from "./watch_progress.ts";
 import { keyMember, oneLine, storedMembers, ttlLeftMs } from "../value_format.ts";
 
-/** If no replica of a partition can be read for this long, the stream ends: another node may reach one. */
+/**
+ * Time without a readable replica of a partition after which the stream ends, so that the client
+ * can try another node.
+ */
 const SOURCELESS_MS_MAX = 10_000;
 /**
- * Between two progress events while nothing else is sent: against proxies that drop silent connections, after
- * 30 s and more (WHATWG HTML §9.2.7), and so that a client can tell a lost one.
+ * Interval between progress events on an idle stream. It keeps proxies from dropping the
+ * connection, which they do after 30 s or more (WHATWG HTML §9.2.7), and lets clients detect a dead
+ * connection.
  */
 export const PROGRESS_INTERVAL_MS = 20_000;
 
 export const HISTORY_GONE_REMEDY =
   "Scan with GET /keys, then watch from the watchCursor of its first page";
 
-/** The session's owner. */
+/** Dependencies and callbacks provided by the session's owner. */
 interface SessionHost {
   readonly service: Pick<NodeService, "events">;
   readonly log: Log;
-  /** Shared by all sessions. */
+  /** Progress event cache, shared by all sessions. */
   readonly progressTexts: ProgressTexts;
-  /** Ends each cursor. */
+  /** Cluster ID suffix for cursors. */
   readonly mark: string;
-  /** A line of each event, by which a shared stream tells its watches apart; else empty. */
+  /**
+   * Line prepended to each event to identify the watch on a multiplexed stream. Otherwise empty.
+   */
   readonly label: string;
   nowMs(): number;
-  /** So much more text waits for the client, or less. */
+  /** Reports a change, positive or negative, in the length of the queued events. */
   queued(change: number): void;
-  /** The session has ended. */
+  /** Reports that the session has ended. */
   ended(session: WatchSession): void;
 }
 
-/** An event's data. `keysOnly`: without what the key holds. */
+/** Serializes an event's data. With `keysOnly`, it has only the partition, key and revision. */
 export function eventJson(
   partition: PartitionId,
   event: WatchEvent,
@@ -61,25 +69,25 @@ export function eventJson(
 export class WatchSession {
   readonly #host: SessionHost;
   readonly #filter: WatchFilter;
-  /** Ascending by partition; events up to them are sent or queued. */
+  /** Positions up to which events have been sent or queued, in ascending partition order. */
   readonly #positions: PartitionPosition[];
   readonly #pending: (PendingEvents | undefined)[];
   readonly #sourcelessSinceMs: (number | undefined)[];
   readonly stream: ReadableStream<Uint8Array>;
-  /** Text for the client, oldest first. */
+  /** Encoded events that the client has not read yet, oldest first. */
   #queue = "";
   #queuedSinceMs = 0;
   #lastSentMs: number;
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
-  /** A read of the client that waits for text. */
+  /** The client's pending read, if it is waiting for events. */
   #taker: { controller: ReadableStreamDefaultController<Uint8Array>; done(): void } | undefined;
-  /** Readers that wait for the queue to empty. */
+  /** Callbacks of partition readers that are waiting for the queue to drain. */
   #room: (() => void)[] = [];
-  /** The last text is queued. */
+  /** Whether the final event has been queued. */
   #ending = false;
   #over = false;
 
-  /** `positions` ascend by partition. */
+  /** `positions` must be in ascending partition order. */
   constructor(host: SessionHost, filter: WatchFilter, positions: readonly PartitionPosition[]) {
     this.#host = host;
     this.#filter = { ...filter, documents: "all" };
@@ -87,7 +95,7 @@ export class WatchSession {
     this.#pending = new Array(positions.length);
     this.#sourcelessSinceMs = new Array(positions.length);
     this.#lastSentMs = host.nowMs();
-    // The stream has no queue of its own: a chunk that it takes is on its way to the socket.
+    // With a high-water mark of 0 the stream buffers nothing, so a pulled chunk goes to the socket.
     this.stream = new ReadableStream({
       start: (controller) => void (this.#controller = controller),
       pull: (controller) => this.#pull(controller),
@@ -95,39 +103,47 @@ export class WatchSession {
     }, { highWaterMark: 0 });
   }
 
-  /** Begins. The first event has the cursor of the beginning. */
+  /** Starts following the partitions. The first event is a progress event with the start cursor. */
   start(): void {
     this.#sendProgress();
     this.#positions.forEach((_, index) => {
       this.#follow(index).catch((error) => {
         this.#host.log.log("error", "event stream failed", { error: String(error) });
-        this.#fail(problemDocument("internal", "The node failed to read on; its log says more"));
+        this.#fail(
+          problemDocument(
+            "internal",
+            "Cannot continue the watch: internal error. See the node's log for details",
+          ),
+        );
       });
     });
   }
 
-  /** Call about once a second. */
+  /** Detects a stalled client and sends progress events. Call it about once per second. */
   tick(): void {
     const nowMs = this.#host.nowMs();
     if (this.#queue !== "" && nowMs - this.#queuedSinceMs > ANSWER_STALLED_MS_MAX) {
-      // If the client does not read the reason either, the stream is closed without it.
+      // If the client does not read the final event either, abort the stream.
       if (this.#ending) return this.abandon();
-      return this.cut("watch-too-slow", `Nothing was taken for ${ANSWER_STALLED_MS_MAX} ms`);
+      return this.cut(
+        "watch-too-slow",
+        `The client has not read any events for ${ANSWER_STALLED_MS_MAX} ms`,
+      );
     }
     if (this.#queue === "" && nowMs - this.#lastSentMs >= PROGRESS_INTERVAL_MS) this.#progress();
   }
 
-  /** Since when the client has taken nothing; Infinity if nothing waits for it. */
+  /** Time since which queued events have been unread, or `Infinity` if the queue is empty. */
   get waitsSinceMs(): number {
     return this.#queue === "" ? Infinity : this.#queuedSinceMs;
   }
 
-  /** The node stops: the client can go on at another node, from its last event. */
+  /** Ends the stream with a `bye` event. The client can resume from its last event on any node. */
   bye(reason: string): void {
     this.#finish("bye", JSON.stringify({ reason }));
   }
 
-  /** Ends the stream with a problem; the client may go on after its last event. */
+  /** Ends the stream with an `error` event. The client can resume from its last event. */
   cut(code: AnyProblemCode, detail: string): void {
     this.#fail(problemDocument(code, detail));
   }
@@ -161,7 +177,7 @@ export class WatchSession {
   }
 
   #sourceless(index: number, failure: Failure): void {
-    // The client reconnects, and is then authorized against its token as it is now.
+    // The client reconnects and is then authorized against its token's current rights.
     if (failure.code === "forbidden") return this.bye(failure.detail);
     if (failure.code === "history-gone") {
       return this.#fail({ ...failureProblem(failure), remedy: HISTORY_GONE_REMEDY });
@@ -173,7 +189,10 @@ export class WatchSession {
 
   // ---------------------------------------------------------------------------------------- sending
 
-  /** Sends the present positions, so that the cursor of a quiet watcher does not become too old. */
+  /**
+   * Sends the current positions, so that an idle watcher's cursor stays within the retained
+   * history.
+   */
   #progress(): void {
     this.#pending.forEach((pending, index) => {
       const position = pending?.seen();
@@ -191,7 +210,7 @@ export class WatchSession {
     this.#finish("error", JSON.stringify(document));
   }
 
-  /** Queues an event; its id is the cursor of the present positions. */
+  /** Queues an event whose ID is the cursor for the current positions. */
   #send(event: string, data: string): void {
     if (!this.#ending) {
       this.#put(eventText(event, watchCursor(this.#positions) + this.#host.mark, data));
@@ -222,7 +241,7 @@ export class WatchSession {
     return new Promise((done) => this.#taker = { controller, done });
   }
 
-  /** Sends at the end of the turn, so that events that came together leave together. */
+  /** Completes a pending read in a microtask, so that events of one batch are written together. */
   #flush(): void {
     const taker = this.#taker;
     if (taker === undefined) return;
@@ -241,7 +260,7 @@ export class WatchSession {
       controller.enqueue(bytes);
       for (const proceed of this.#room.splice(0)) proceed();
     }
-    // `enqueue` notices a client that has gone, and cancels the stream: then it has ended by now.
+    // If the client has disconnected, `enqueue` cancels the stream, which ends the session.
     if (this.#over || !this.#ending) return;
     controller.close();
     this.#end();
@@ -249,7 +268,7 @@ export class WatchSession {
 
   // ----------------------------------------------------------------------------------------- ending
 
-  /** Ends all waits and reads; what is queued can still be read. */
+  /** Cancels all history reads and wakes the readers. Queued events can still be sent. */
   #release(): void {
     for (const pending of this.#pending) pending?.cancel();
     for (const proceed of this.#room.splice(0)) proceed();
@@ -261,9 +280,9 @@ export class WatchSession {
     this.#host.queued(-length);
   }
 
-  /** Ends the stream without a word. The client may go on after its last event. */
+  /** Aborts the stream without a final event. The client can resume from its last event. */
   abandon(): void {
-    this.#controller?.error(new Error("the client takes nothing"));
+    this.#controller?.error(new Error("the client stopped reading the stream"));
     this.#end();
   }
 

@@ -85,7 +85,7 @@ Deno.test("an identical request is a retry only for the same owner, whatever its
   }
 });
 
-Deno.test("a call in POST /calls has the owner of a request of its own", async () => {
+Deno.test("a call in POST /calls has the same owner as a separate request", async () => {
   const { api, send } = withTokens();
   const line = { session: SESSION, calls: [["DELETE", "/key/shared%2Fk", 1000, 1, 0]] };
   for (const secret of ["a", "b"]) await send(secret, "POST /calls", line);

@@ -1,4 +1,5 @@
-// One fake node behind all three frontends, with a token file that a test can replace.
+// Test harness: one fake node behind all three frontends, with a token file that a test can
+// replace.
 
 import { type Principal, Scope } from "../../src/auth/mod.ts";
 import { utf8Bytes } from "../../src/base/bytes.ts";
@@ -31,7 +32,7 @@ export class GuardedNode implements AsyncDisposable {
   #app!: ReturnType<typeof createApp>;
   #unguardedApp!: ReturnType<typeof createApp>;
 
-  /** The token `owner` always exists. */
+  /** Starts a node with `tokens`. The token `owner` always exists. */
   static async open(tokens: Tokens): Promise<GuardedNode> {
     const node = new GuardedNode();
     const { clock } = node;
@@ -40,7 +41,7 @@ export class GuardedNode implements AsyncDisposable {
       clock,
       access: { ...OPEN_ACCESS, isGuarded: () => true, find: (token) => node.#find(token) },
     });
-    // The other members of the fake cluster never report, and the clock stands still.
+    // The other members of the fake cluster never report, and the clock does not advance.
     node.redis.door.directory.refresh = () => Promise.resolve();
     const shared = { clock, digest, log: SILENT };
     const options = {
@@ -67,7 +68,7 @@ export class GuardedNode implements AsyncDisposable {
     this.#table = TokenTable.parse(JSON.stringify({ tokens }));
   }
 
-  /** Connects with RESP3. */
+  /** Opens a RESP3 connection that is authenticated with `token`. */
   async client(token: string): Promise<TestClient> {
     const client = await this.redis.client();
     this.#clients.push(client);
@@ -76,8 +77,9 @@ export class GuardedNode implements AsyncDisposable {
   }
 
   /**
-   * Sends an HTTP request; a body that is neither bytes nor a stream is sent as JSON. `skipsAdmission` leaves out the
-   * checks of the request itself, as a route would that forgot to declare its keys and its role.
+   * Sends an HTTP request. A body that is neither bytes nor a stream is sent as JSON.
+   * `skipsAdmission` bypasses the request-level checks, to simulate a route that does not declare
+   * its keys and role.
    */
   async fetch(
     token: string,

@@ -155,7 +155,7 @@ async function openWorld() {
     const response = await node.fetch(token, method, url, body, { skipsAdmission });
     const isEndless = /watch|events/.test(target) && !target.includes("until");
     const text = await readBody(response, isEndless);
-    // Batches and lines of calls have a status for each item.
+    // `/batch` and `/calls` return a status for each item.
     const inner = /^\/(batch|calls)/.test(target) ? /"status":(\d+)/.exec(text)?.[1] : undefined;
     return { status: Number(inner ?? response.status), text };
   };

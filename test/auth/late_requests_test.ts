@@ -1,4 +1,5 @@
-// A request that was admitted before a revocation, and whose body arrives after it, changes nothing.
+// Tests that a request changes nothing if its token is revoked between admission and the arrival of
+// its body.
 
 import { assert, assertEquals } from "@std/assert";
 import { REVOCATION_POLL_MS } from "../../src/auth/mod.ts";
@@ -60,7 +61,7 @@ for (const tokens of [{}, { app: { roles: ["read"] } }, { app: { roles: RW, pref
     await readUntil("SECRET");
     const before = await node.dump();
     node.setTokens(tokens);
-    // Calls are denied at once, before the poll closes the request.
+    // Calls are denied immediately, before the revocation poll closes the request.
     request.send({ line: 2, calls: [["DELETE", "/key/k", 1000]] });
     await readUntil("app" in tokens ? "forbidden" : "unauthorized");
     assertEquals(await node.dump(), before);

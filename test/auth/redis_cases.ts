@@ -1,7 +1,8 @@
-// One valid request for every Redis command, on the keys that `SEED` creates. The isolation tests send
-// each with tokens that must not get at those keys. A command without a case fails those tests.
+// One valid request for every Redis command, on the keys that `SEED` creates. The isolation tests
+// send each with tokens that must not access those keys. A command without a case fails those
+// tests.
 
-/** Everything that a request does not name itself contains the word SECRET, or the digits 424. */
+/** Seed data. Anything that a request does not name itself contains SECRET or the digits 424. */
 export const SEED = [
   "set v/str SECRET",
   "set v/num 424500",
@@ -93,7 +94,7 @@ const WITH_KEYS = `
   eval return(redis.call('getset','v/str','x')) 0; eval_ro return(redis.call('get','v/str')) 0;
   evalsha $SHA 1 v/str; evalsha_ro $SHA 1 v/str`;
 
-/** The script that `$SHA` stands for. */
+/** The script whose hash replaces `$SHA`. */
 export const SCRIPT = "return redis.call('get', KEYS[1])";
 
 function parse(requests: string): string[] {

@@ -18,14 +18,17 @@ const TOKENS = {
 };
 const ALL_CASES = Object.values(CASES).flat();
 
-/** The ways in which a client can have a command executed. */
+/** The ways in which a client can execute a command. */
 const CONTEXTS: Record<string, (args: string[]) => string[][]> = {
   direct: (args) => [args],
   multi: (args) => [["multi"], args, ["exec"]],
   script: (args) => [["eval", "return redis.pcall(unpack(ARGV))", "0", ...args]],
 };
 
-/** A node on which the owner has data, subscriptions and a blocked connection, unless it `isEmpty`. */
+/**
+ * Starts a node on which the owner has data, subscriptions and a blocked connection, unless
+ * `isEmpty`.
+ */
 async function openWorld({ isEmpty = false } = {}) {
   const node = await GuardedNode.open(TOKENS);
   const [owner, victim] = [await node.client("owner"), await node.client("owner")];
@@ -41,13 +44,16 @@ async function openWorld({ isEmpty = false } = {}) {
   }
   victim.pushes.length = 0;
 
-  /** Returns all that the token's client receives, including the pushes that `provoke` causes. */
+  /**
+   * Sends a request and returns everything that the client receives, including pushes that
+   * `provoke` causes.
+   */
   const send = async (token: string, request: string, context = "direct", provoke = false) => {
     const client = await node.client(token);
     const sha = request.includes("$SHA") ? await client.call("script", "load", SCRIPT) : "";
     const args = request.replace("$VICTIM", id).replace("$SHA", String(sha))
       .replace("$SLOT", String(slotOf("{str}"))).split(" ");
-    // SUBSCRIBE and its kin have no reply of their own, so a marker ends the replies.
+    // Subscription commands send pushes instead of replies, so a marker ends the replies.
     const requests = [...CONTEXTS[context](args), ...request === "multi" ? [["discard"]] : [], [
       "echo",
       "END",
@@ -82,7 +88,9 @@ async function openWorld({ isEmpty = false } = {}) {
   return { node, send, state, [Symbol.asyncDispose]: () => node[Symbol.asyncDispose]() };
 }
 
-/** Has every command declare no keys and no roles, as a careless new command might. */
+/**
+ * Removes the key and role declarations of every command, to simulate a command that omits them.
+ */
 function forgetDeclarations({ redis: { door } }: GuardedNode): void {
   const commands: CommandTable = Object.create(COMMAND_TABLE);
   commands.find = (request) => {
@@ -166,7 +174,7 @@ Deno.test("a token without the read role receives no data", async () => {
 
 Deno.test("no command makes a token receive later changes or messages that it may not read", async () => {
   await using world = await openWorld();
-  // A witness shows that the provocation does reach a client that may see it.
+  // Positive control: the writes do reach a client that may read them.
   for (
     const request of ["psubscribe __key*", "client tracking on bcast prefix v/", "psubscribe *"]
   ) {

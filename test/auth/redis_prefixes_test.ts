@@ -1,4 +1,4 @@
-// What a token with prefixes can do in Redis: list, count, track and be notified of its own keys.
+// Tests that a token with prefixes can list, count, track and subscribe to its own keys over Redis.
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";

@@ -1,4 +1,5 @@
-// Removing or reducing a token ends everything that it has open, in all three frontends.
+// Tests that removing a token or reducing its rights ends everything it has open, in all three
+// frontends.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
@@ -18,14 +19,14 @@ const CHANGES: Record<string, Tokens> = {
   "loses keys": { app: { roles: RW, prefixes: ["other/"] } },
 };
 
-/** Reads a body until it ends, in whichever way. */
+/** Reads a body until it closes or is aborted. */
 async function drain(response: Response): Promise<string> {
   assertEquals(response.status, 200);
   let text = "";
   try {
     for await (const chunk of response.body!) text += new TextDecoder().decode(chunk);
   } catch {
-    // An aborted stream has ended, too.
+    // An abort also ends the stream.
   }
   return text;
 }

@@ -1,4 +1,5 @@
-// State that a node keeps for all tokens neither discloses one token's keys nor serves one token alone.
+// Tests that node-wide state neither discloses one token's keys to another nor can be monopolized
+// by one token.
 
 import { assert, assertEquals } from "@std/assert";
 import { REDIS_CURSORS_MAX } from "../../src/base/limits.ts";

@@ -1,5 +1,5 @@
-// GET …/copy and …/changes over a real state machine: what the blocks hold, how a copy is taken up again, and
-// what is refused.
+// Tests of the backup routes `…/copy` and `…/changes` against a real state machine: block contents,
+// resumption, resource limits and errors.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import {
@@ -21,7 +21,7 @@ import { Api, assertProblem, rawRequest } from "./harness.ts";
 
 const BASE = `/cluster/partitions/${PARTITION}`;
 
-/** Lets virtual time go by while `work` goes on. */
+/** Advances virtual time until `work` settles. */
 async function settled<T>(api: Api, work: Promise<T>): Promise<T> {
   let done = false;
   const watched = work.finally(() => done = true);
@@ -58,7 +58,7 @@ Deno.test("a copy contains the state at its start, with matching hashes", async 
   const response = await api.app.fetch(rawRequest("GET", `${BASE}/copy`));
   assertEquals(response.headers.get("pontoon-partition"), String(PARTITION));
   assertEquals(response.headers.get("pontoon-applied"), "304");
-  // Taken after the copy was made, and not in it.
+  // These writes follow the freeze, so the copy must not contain them.
   await api.put("/key/k0000", "changed");
   await api.call("DELETE", "/key/k0001");
   const reader = new BlockReader();
@@ -199,7 +199,7 @@ Deno.test("a copy is released soon after it is read, or when it retains too much
     "a copy of unchanged records retains no extra memory",
   );
   await fill(api, 300);
-  // Until these have driven the old values out of the history, they are there for watchers, too.
+  // Push the old values out of the watch history, so that only the copy retains them.
   for (let i = 0; i < 20; i++) await api.put("/key/large", "x".repeat(900_000));
   await api.scheduler.runFor(6_000);
   assertEquals(frozen.map(isReleased), [true, true]);
@@ -279,7 +279,9 @@ async function withLongValue(): Promise<Api> {
   return api;
 }
 
-/** Starts a copy and hangs up at the first `Items` block. Returns the response's status and text. */
+/**
+ * Starts a copy and disconnects at the first `Items` block. Returns the response's status and text.
+ */
 async function hangUpAtItems(api: Api, headers: HeadersInit = {}): Promise<[number, string]> {
   const request = rawRequest("GET", `${BASE}/copy`, { headers });
   const response = await settled(api, Promise.resolve(api.app.fetch(request)));

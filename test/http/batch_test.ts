@@ -1,4 +1,5 @@
-// POST /batch: results in order, each with the status that the operation alone would have had.
+// Tests of `POST /batch`: results are in order, each with the status of the equivalent separate
+// request.
 
 import { assert, assertEquals } from "@std/assert";
 import { failureOf, PARTITION } from "./fake_node.ts";
@@ -12,7 +13,7 @@ function batch(api: Api, operations: unknown, headers: HeadersInit = {}) {
   return api.call("POST", "/batch", { body, headers: { ...JSON_TYPE, ...headers } });
 }
 
-/** Status and, of what failed, the problem's code. */
+/** Returns each result's status, with the problem code for failures. */
 function verdicts(results: { status: number; problem?: { code: string; status: number } }[]) {
   return results.map(({ status, problem }) => {
     assert(problem === undefined || problem.status === status);

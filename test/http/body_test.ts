@@ -1,11 +1,11 @@
-// Request bodies: how much is read, how long is waited, what happens when they break off.
+// Tests of reading request bodies: size limits, idle timeouts and disconnects.
 
 import { assert, assertEquals } from "@std/assert";
 import { Api, assertProblem, BODY_IDLE_MS, rawRequest, readAnswer } from "./harness.ts";
 
 const CHUNK_BYTES = 1024;
 
-/** A body that hands out chunks for ever, and counts them. */
+/** An endless body that counts the chunks read from it. */
 class EndlessBody {
   chunksSent = 0;
   cancelled = false;
@@ -20,7 +20,7 @@ class EndlessBody {
   }, { highWaterMark: 0 });
 }
 
-/** A body that is fed by hand. */
+/** Returns a body stream that the test writes to. */
 function fedBody() {
   let controller!: ReadableStreamDefaultController<Uint8Array>;
   const stream = new ReadableStream<Uint8Array>({

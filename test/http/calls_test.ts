@@ -1,4 +1,5 @@
-// POST /calls: each call is answered as a request of its own would be, whatever travels with it.
+// Tests of `POST /calls`: each call behaves like a separate request, regardless of the others in
+// its batch.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { ANSWER_STALLED_MS_MAX } from "../../src/base/limits.ts";
@@ -16,7 +17,7 @@ function bytesOf(document: unknown): Uint8Array<ArrayBuffer> {
   return new TextEncoder().encode(JSON.stringify(document));
 }
 
-/** The answers to one line, by the place of their calls. */
+/** Sends one batch and returns its results, indexed by call. */
 async function ask(api: Api, calls: unknown[], more = {}): Promise<Parts[]> {
   const body = bytesOf({ session: SESSION, calls, ...more });
   const answer = await api.call("POST", "/calls", {
@@ -215,12 +216,12 @@ Deno.test("a body that is not a valid batch is rejected entirely", async () => {
   assertProblem(await post('{"calls":[]}'), "invalid-body");
   assertProblem(await post('{"calls":[1],"session":"x"}'), "invalid-body");
   assertProblem(await post('{"calls":[1],"forward":"x"}'), "invalid-header");
-  // A page of another origin can send such a body without asking.
+  // A cross-origin page can send this content type without a preflight.
   const text = { "content-type": "text/plain" };
   assertProblem(await post('{"calls":[1]}', text), "unsupported-media-type");
 });
 
-/** An open request: what is sent on it, and the lines that come back. */
+/** Opens a streaming request, and returns functions to send batches and read response lines. */
 function open(api: Api) {
   let out!: ReadableStreamDefaultController<Uint8Array>;
   const body = new ReadableStream<Uint8Array>({ start: (controller) => void (out = controller) });
@@ -352,5 +353,5 @@ Deno.test("calls detect a disconnected client in the same way as separate reques
   const init = { method: "POST", headers: HEADERS, body: line, signal: gone.signal };
   const request = new Request("http://127.0.0.1:7001/calls", init);
   await (await api.app.fetch(request)).body!.cancel();
-  assertEquals(options, [false, true]); // the first look is spared
+  assertEquals(options, [false, true]); // the first check always returns false
 });

@@ -1,4 +1,5 @@
-// Cursors and entity tags of another cluster at the same address, of other forms of the same value, and the old ones.
+// Tests of the cluster ID suffix: cursors and ETags from another cluster, for other
+// representations, and without a suffix.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
@@ -8,7 +9,7 @@ import { Api, assertProblem } from "./harness.ts";
 
 const ZSTD = { "accept-encoding": "zstd" };
 
-/** A cluster of its own, whose nodes all know the marks, with one key. */
+/** Creates a cluster with the given ID and feature level, and with the keys `a` and `b`. */
 async function clusterOf(id: string, level: number = Level.ClusterMarks): Promise<Api> {
   const api = new Api();
   api.node.clusterId = id.repeat(32);

@@ -1,4 +1,4 @@
-// Compressed values over HTTP: plain to clients that do not ask, as they are kept to clients that take zstd.
+// Tests of compressed values over HTTP: they are decompressed unless the client accepts zstd.
 
 import { assert, assertEquals } from "@std/assert";
 import { zstdDecompressSync } from "node:zlib";
@@ -9,7 +9,7 @@ import { Api, rawRequest } from "./harness.ts";
 
 const TEXT = "some text, some text, ".repeat(200);
 
-/** An API whose node compresses what it is given. */
+/** Returns an API whose node compresses written values. */
 function compressingApi(): Api {
   const api = new Api();
   const compressor = new Compressor({ thresholdBytes: 100, level: 1 });

@@ -1,4 +1,4 @@
-// If-Match and If-None-Match, what they decide and which of them are refused.
+// Tests of `If-Match` and `If-None-Match`: their semantics, and the rejection of malformed headers.
 
 import { assertEquals } from "@std/assert";
 import { Api, assertProblem } from "./harness.ts";
@@ -11,7 +11,8 @@ Deno.test("a write with If-Match succeeds only at that revision", async () => {
   assertEquals([second.status, second.json.revision, second.json.created], [200, 2, false]);
   const stale = await api.put("/key/a", "3", { "if-match": etag });
   assertEquals([stale.status, stale.json.revision, stale.json.outcome], [412, 2, "none"]);
-  // A failed condition is decided: it has its place in the order (RULES 20).
+  // A failed condition is still applied as a log entry, so it has an index (invariant:
+  // applied-index-order).
   assertEquals(stale.headers.get("pontoon-applied"), "3");
   assertEquals(stale.headers.get("pontoon-partition"), "7");
   assertEquals((await api.call("DELETE", "/key/a", { headers: { "if-match": etag } })).status, 412);
@@ -74,7 +75,7 @@ Deno.test("a malformed condition is rejected, never ignored", async () => {
 
 Deno.test("a read with a matching If-None-Match returns 304 without a body", async () => {
   const api = new Api();
-  api.node.level = 1; // later tags name their form and cluster
+  api.node.level = 1; // at higher levels, ETags have a suffix
   await api.put("/key/a", "1");
   for (const header of ['"1"', "*", 'W/"1"', '"x", "1"', '"0","1"']) {
     for (const method of ["GET", "HEAD"]) {

@@ -1,4 +1,4 @@
-// Locks, elections, leases, rate limits and cleared ranges over HTTP, for clients without the SDK.
+// Tests of locks, elections, leases, rate limits and range deletion over plain HTTP.
 
 import { assert, assertEquals } from "@std/assert";
 import { PARTITION } from "./fake_node.ts";
@@ -26,7 +26,7 @@ Deno.test("a lock has one holder at a time, with increasing fencing tokens", asy
   assertEquals([holder.token, holder.value], [1, [1]]);
   assertEquals((await post(api, "/lock/renew", { name: "a b{}", token: 1 })).json, first);
   assertProblem(await post(api, "/lock/renew", { name: "other", token: 1 }), "no-lease");
-  // The election of that name is another line.
+  // An election with the same name has a separate queue.
   assertEquals((await post(api, "/election", { name: "a b{}" })).status, 200);
   const release = { name: "a b{}", token: 1 };
   assertEquals((await post(api, "/lock/release", release)).json, { released: true });
@@ -109,7 +109,7 @@ Deno.test("/lock/wait returns when no entry is ahead", async () => {
   };
   const wait = (token: number, wait: number) =>
     api.scheduler.settle(post(api, "/lock/wait", { name: "n", token, wait }));
-  // A client of a cluster without leases has a key with a random name.
+  // On a cluster without leases, a client's entry has a random name.
   await api.put("/key/%7Block%2Fn%7D%2F%2Frandom", "null");
   const places = [await take(), await take(), await take()];
   assertEquals((await wait(places[0], 1)).json, { front: false });
@@ -124,7 +124,7 @@ Deno.test("/lock/wait returns when no entry is ahead", async () => {
   assertProblem(await wait(places[1], 1), "no-lease");
   await post(api, "/lock/release", { name: "n", token: places[0] });
   assertEquals((await api.scheduler.settle(last)).json, { front: true });
-  // A node that stops keeps no request waiting.
+  // A stopping node ends all waits.
   const next = post(api, "/lock/wait", { name: "n", token: await take(), wait: 5 });
   await api.scheduler.runFor(10);
   for (const stop of api.node.stopListeners) stop();
@@ -221,7 +221,7 @@ Deno.test("DELETE /keys deletes a range across partitions and requires a range p
   const second = await api.call("DELETE", "/keys?prefix=", key);
   assertEquals([first.json.deletedCount, second.headers.get("pontoon-replayed")], [3, "true"]);
   assertEquals((await api.call("DELETE", "/keys?prefix=a&end=a")).json.deletedCount, 0);
-  // Where another partition has begun, a refusal is not one of the whole.
+  // If another partition has started deleting, one rejection makes the overall outcome unknown.
   api.node.nextFailure = { ok: false, code: "overloaded", outcome: "none", detail: "full" };
   const half = await api.call("DELETE", "/keys?prefix=x");
   assertProblem(half, "timeout");

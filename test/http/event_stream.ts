@@ -1,6 +1,6 @@
-// Reads a stream of server-sent events as a browser would (WHATWG HTML §9.2), one event at a time.
+// Test client that parses server-sent events (WHATWG HTML §9.2) one at a time.
 
-/** One event, its data read as JSON. */
+/** An event with its data parsed as JSON. */
 export interface ServerEvent {
   readonly event: string;
   readonly id: string;
@@ -17,7 +17,7 @@ export class EventStream {
     this.#reader = response.body!.getReader();
   }
 
-  /** The next event; undefined at the end of the stream. */
+  /** Returns the next event, or undefined at the end of the stream. */
   async next(): Promise<ServerEvent | undefined> {
     for (;;) {
       const end = this.#text.indexOf("\n\n");
@@ -32,7 +32,7 @@ export class EventStream {
     }
   }
 
-  /** The next `count` events that are no progress. */
+  /** Returns the next `count` events, skipping progress events. */
   async changes(count: number): Promise<ServerEvent[]> {
     const found: ServerEvent[] = [];
     while (found.length < count) {

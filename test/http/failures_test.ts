@@ -1,4 +1,4 @@
-// What an answer says that decided nothing: each of the node's failures, faults, and who is told to go where.
+// Tests of error responses: node failures, internal errors, redirects and timeouts.
 
 import { assert, assertEquals } from "@std/assert";
 import type { ProblemCode } from "../../src/node/service.ts";
@@ -26,7 +26,7 @@ Deno.test("each node failure has its status and reports the write's outcome", as
       const answer = await api.call(method, "/key/a", method === "PUT" ? { body: "v" } : {});
       assertProblem(answer, code, `because of ${code}`);
       assertEquals([answer.status, answer.json.outcome], [status, outcome]);
-      // An answer that decided nothing has no place in any order.
+      // A failure has no applied index.
       assertEquals(answer.headers.get("pontoon-applied"), null);
     }
   }

@@ -1,4 +1,5 @@
-// Idempotency-Key and Pontoon-Session: what they say to the node, what counts as the same request.
+// Tests of `Idempotency-Key` and `Pontoon-Session`: parsing, replay, and which requests count as
+// identical.
 
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { Api, assertProblem, type CallInit } from "./harness.ts";
@@ -14,7 +15,7 @@ Deno.test("a repeated request replays the first result", async () => {
   assertEquals([second.status, second.text], [first.status, first.text]);
   assertEquals(second.headers.get("pontoon-replayed"), "true");
   assertEquals(first.headers.get("pontoon-replayed"), null);
-  // The place in the order is the first one's (RULES 20).
+  // A replay reports the original log index (invariant: applied-index-order).
   assertEquals(second.headers.get("pontoon-applied"), "1");
   assertEquals((await api.get("/key/a")).json.value, "other");
 });
@@ -52,7 +53,7 @@ Deno.test("reusing an idempotency key for a different request returns 422", asyn
     assertEquals([method, target, answer.status], [method, target, 422]);
     assertProblem(answer, "idempotency-key-reused");
   }
-  // How it is routed and waited for is no part of what is asked; nor is how the key was spelled.
+  // Routing, timeout and the encoding of the key are not part of the fingerprint.
   const same: readonly (readonly [string, Record<string, string>])[] = [
     ["/key/a", { "pontoon-timeout-ms": "7", "pontoon-forward": "never", accept: "x/y" }],
     ["/key/%61", {}],

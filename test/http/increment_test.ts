@@ -1,4 +1,4 @@
-// POST /key/:key/increment, and the operations of POST /txn that compute.
+// Tests of `POST /key/KEY/increment` and of the read-modify-write operations of `POST /txn`.
 
 import { assertEquals } from "@std/assert";
 import { Api, assertProblem } from "./harness.ts";

@@ -1,4 +1,5 @@
-// Structures of any length: read in pages, added to, and how other routes show one that is too long for an answer.
+// Tests of large collections over HTTP: paginated reads, adding items, and their representation in
+// other routes.
 
 import { assertEquals } from "@std/assert";
 import { documentNeeds } from "../../src/http/access/permissions.ts";

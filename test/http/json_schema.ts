@@ -1,11 +1,11 @@
-// Holds JSON against the schemas of an OpenAPI document: as much of JSON Schema as the API uses, and no
-// member that a schema does not name.
+// Minimal JSON Schema validator for checking responses against the OpenAPI document. It supports
+// the subset that the API uses, and rejects fields that a schema does not declare.
 
-/** A schema, or a part of a document. */
+/** A schema or any other part of the OpenAPI document. */
 // deno-lint-ignore no-explicit-any
 type Node = any;
 
-/** Where and why `value` does not meet `schema`; undefined if it does. */
+/** Returns the path and reason of the first schema violation, or undefined if `value` is valid. */
 export function mismatch(
   root: Node,
   schema: Node,

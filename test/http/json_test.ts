@@ -1,4 +1,5 @@
-// The scan that looks at JSON in steps, against JSON.parse; and what documents are refused for before they are built.
+// Differential tests of the incremental JSON scanner against `JSON.parse`, and tests of the early
+// rejection of oversized bodies.
 
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { DOCUMENT_LIST_MAX, JSON_DEPTH_MAX } from "../../src/base/limits.ts";
@@ -27,7 +28,7 @@ function isJson(text: string): boolean {
   }
 }
 
-/** In steps of `lengthBytes`. */
+/** Reports whether the scanner accepts `text` in steps of `lengthBytes`. */
 function scanAccepts(text: string, lengthBytes: number): boolean {
   const scan = new JsonScan(bytesOf(text), JSON_DEPTH_MAX);
   try {
@@ -60,7 +61,7 @@ const PIECES = [
   ],
 ];
 
-/** JSON as a rule, now and then with a piece too many, too few or elsewhere. */
+/** Generates random JSON with up to two random mutations. */
 function randomText(random: SeededRandom): string {
   const value = (depth: number): unknown => {
     const kind = random.int(depth > 4 ? 4 : 6);
@@ -91,7 +92,7 @@ Deno.test("the scanner accepts the same input as JSON.parse, at any step size", 
   assert(accepted > 5000 && accepted < texts.length - 5000, `${accepted} of ${texts.length}`);
 });
 
-/** Time passes with each look at it, so that every look ends a step. */
+/** A clock that advances on every read, so that every check ends a time slice. */
 class CountingClock implements Clock {
   deferred = 0;
   #ms = 0;

@@ -1,10 +1,10 @@
-// Which key a URL names, and which URLs name none.
+// Tests of parsing keys and query parameters from URLs.
 
 import { assertEquals } from "@std/assert";
 import { encodeBase64Url } from "../../src/http/base64url.ts";
 import { Api, assertProblem } from "./harness.ts";
 
-/** Segment as it is sent, and the bytes of the key it names, one character each. */
+/** Pairs of a raw path segment and the key that it decodes to, with one character per byte. */
 const NAMED: readonly (readonly [string, string])[] = [
   ["a", "a"],
   ["a+b", "a+b"],
@@ -31,7 +31,7 @@ const NAMED: readonly (readonly [string, string])[] = [
 Deno.test("a path segment is decoded once, to bytes", async () => {
   for (const [segment, key] of NAMED) {
     const api = new Api();
-    // `{` and `}` reach us unescaped from clients that do not mind.
+    // Lenient clients send `{` and `}` unescaped.
     const put = await api.put(`/key/${segment}`, "v");
     assertEquals([segment, put.status], [segment, 201]);
     const [{ command }] = api.node.writes;

@@ -1,5 +1,5 @@
-// Answers that are longer than a chunk are made as their clients read them: scans, batches, lists of Deno KV. What a
-// client does not read is not made, and what it reads is whole.
+// Tests of backpressure for large responses (scans, batches and Deno KV lists): they are generated
+// only as the client reads, and arrive intact.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { MessageWriter } from "../../src/kv_connect/protobuf.ts";
@@ -15,7 +15,9 @@ async function filled(prefix = "k"): Promise<Api> {
   return api;
 }
 
-/** Reads one chunk, lets the node do what it would, then the rest. */
+/**
+ * Reads one chunk, pauses so that the node could read ahead, calls `between`, then reads the rest.
+ */
 async function inTwoGoes(response: Response, between: () => void): Promise<string> {
   const reader = response.body!.getReader();
   const decoder = new TextDecoder();
@@ -81,7 +83,7 @@ Deno.test("a batch reads large values only as the client reads", async () => {
   assertEquals(numbers(values.slice(1)), [...ALL.slice(1), ...ALL.slice(1)]);
 });
 
-/** A list of all entries of a database, as Deno KV's client asks for it. */
+/** Builds the Deno KV Connect request that lists all entries of a database. */
 function listRequest(limit: number, signal?: AbortSignal): Request {
   const range = new MessageWriter().latin1(1, "").latin1(2, "\xff").number(3, limit).take();
   return new Request("http://127.0.0.1:7001/kv/shop/snapshot_read", {
@@ -108,7 +110,7 @@ Deno.test("a streamed Deno KV list contains every value in order", async () => {
 
 Deno.test("Deno KV watches hold response memory only while a frame is unread", async () => {
   const api = new Api();
-  api.node.eventsOutage = () => new Promise(() => {}); // nothing changes
+  api.node.eventsOutage = () => new Promise(() => {}); // no events ever arrive
   const key = (i: number) => new MessageWriter().latin1(1, `k${i}`).take();
   const watch = new MessageWriter();
   for (let i = 0; i < 10; i++) watch.bytes(1, key(i));

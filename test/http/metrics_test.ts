@@ -1,4 +1,5 @@
-// GET /metrics: what Prometheus reads, and that dashboards and alert rules name what is there.
+// Tests of `GET /metrics`, including that the Grafana dashboard and alert rules use only existing
+// metrics.
 
 import { assert, assertEquals } from "@std/assert";
 import { Api } from "./harness.ts";
@@ -98,7 +99,7 @@ Deno.test("metric names follow the Prometheus conventions", async () => {
 
 Deno.test("the Grafana dashboard and alert rules use only existing metrics", async () => {
   const { types } = await scrape(new Api());
-  // Those that a node without peers and partitions has no sample of are described all the same.
+  // Families without samples, as on this node without peers, still have a TYPE line.
   const files = [...Deno.readDirSync(GRAFANA)].map(({ name }) => name);
   assertEquals(files.toSorted(), ["alerts.yaml", "dashboard.json"]);
   for (const file of files) {

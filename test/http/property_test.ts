@@ -1,5 +1,5 @@
-// Whatever bytes a key and a value are, they come back as they went in; whatever a URL is, the answer is a
-// decided one or a well-formed problem.
+// Property tests: arbitrary keys and values round-trip, and arbitrary requests never cause an
+// internal error.
 
 import { assert, assertEquals } from "@std/assert";
 import fc from "fast-check";
@@ -104,7 +104,7 @@ Deno.test("random paths, queries and headers never cause an internal error", asy
   await fc.assert(
     fc.asyncProperty(method, target, headers, async (verb, where, given) => {
       const api = new Api();
-      // The harness holds every error to be a well-formed problem.
+      // The harness checks that every error is a well-formed problem.
       const answer = await api.call(verb, where, {
         headers: given,
         ...(verb === "PUT" || verb === "POST" ? { body: new Uint8Array(3) } : {}),

@@ -1,4 +1,4 @@
-// The limits on a line of POST /calls, on JSON that is parsed in one step, and on what a response holds.
+// Tests of the limits on `POST /calls` batches, on JSON parsed in one step, and on response memory.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { crc32, zstdCompressSync } from "node:zlib";

@@ -1,5 +1,5 @@
-// What the routes answer is what /openapi.json says they do: every status is described, every document meets
-// its schema and has no member beyond it.
+// Contract tests of responses against `/openapi.json`: every status is documented, and every body
+// matches its schema without extra fields.
 
 import { assert, assertEquals } from "@std/assert";
 import { WHOLE_REVISION } from "../../src/store/mod.ts";
@@ -13,7 +13,7 @@ const JSON_TYPE = { "content-type": "application/json" };
 
 interface Call {
   readonly method: string;
-  /** As the document names it. */
+  /** Path template as in the OpenAPI document. */
   readonly path: string;
   readonly target: string;
   readonly init?: CallInit;
@@ -47,7 +47,7 @@ function backupCalls(): Call[] {
   ];
 }
 
-/** Of the lock below: the revision that the calls before it lead to. */
+/** Fencing token of the lock `report` below. It depends on the number of preceding writes. */
 const REPORT_TOKEN = 15;
 
 const CALLS: readonly Call[] = [
@@ -213,7 +213,7 @@ Deno.test("every response is documented and matches its schema", async () => {
   }
   const all = Object.entries<Record<string, unknown>>(document.paths)
     .flatMap(([path, methods]) => Object.keys(methods).map((method) => `${method} ${path}`));
-  // The second spelling of a key, and what moves replicas, are answered by the same code.
+  // The `key64` variants and the per-partition admin routes share their code with covered routes.
   const missing = all.filter((route) => !covered.has(route) && !/ \/key(\/ttl)?$/.test(route));
   assertEquals(missing.filter((route) => !route.includes("/cluster/partitions/")), []);
 });

@@ -1,4 +1,5 @@
-// Everything beside /key: unknown routes, methods, health, the cluster's documents, the description.
+// Tests of routing and of the non-data routes: unknown paths and methods, health checks, admin
+// operations and the OpenAPI document.
 
 import { assert, assertEquals } from "@std/assert";
 import { ROUTES } from "../../src/http/routes.ts";
@@ -244,7 +245,7 @@ Deno.test("/openapi.json describes exactly the served routes, and its references
     assert(reached.status !== 405 && reached.json?.code !== "no-such-route", route);
   }
   const expected = ROUTES
-    // The protocols of Deno KV's clients and of the dashboard are not the API's.
+    // The Deno KV and dashboard protocols are not part of the documented API.
     .filter(({ path }) => !/^\/(?:kv|dashboard)\//.test(path))
     .flatMap(({ method, path }) => {
       const paths = path.startsWith("/key/{key}") ? [path, path.replace("/{key}", "")] : [path];

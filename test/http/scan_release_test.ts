@@ -1,4 +1,5 @@
-// Checks when a scan's snapshot is released, and that tokens cannot take snapshots from each other.
+// Tests when a scan's snapshot is released, and that a token cannot release another token's
+// snapshot.
 
 import { assertEquals } from "@std/assert";
 import { AccessControl, NO_POLICY, TokenTable } from "../../src/http/access/mod.ts";

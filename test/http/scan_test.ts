@@ -1,4 +1,4 @@
-// GET /keys: order over partitions, pages and cursors, lines, and that nothing is read ahead of the client.
+// Tests of `GET /keys`: ordering across partitions, pagination, NDJSON streaming and backpressure.
 
 import { assert, assertEquals } from "@std/assert";
 import { readWatchCursor } from "../../src/http/positions.ts";
@@ -21,7 +21,7 @@ async function filled(...keys: string[]): Promise<Api> {
   return api;
 }
 
-/** Every page of a scan, by its cursors. */
+/** Follows a scan's cursors and returns the keys of every page. */
 async function pagesOf(api: Api, query: string): Promise<string[][]> {
   const pages: string[][] = [];
   for (let cursor: string | null = "";;) {
@@ -138,7 +138,7 @@ Deno.test("a cursor resumes after the last key despite concurrent inserts and de
   await api.call("DELETE", "/key/farc");
   const second = await api.get(`/keys?limit=3&cursor=${first.json.cursor}`);
   assertEquals(keysOf(second), ["e0", "fare"]);
-  // Where a watch must begin is where the scan began, not where its last page stood.
+  // The watch cursor stays at the start of the scan, not at the latest page.
   assertEquals(second.json.watchCursor, first.json.watchCursor);
   assertEquals(second.json.applied, { [PARTITION]: 8, [PARTITION + 1]: 8 });
 });
@@ -227,7 +227,7 @@ Deno.test("a stale scan never continues in an older state than it started in", a
   assertEquals(api.node.lastBounds, { minApplied: began });
 });
 
-// ------------------------------------------------------------------------------------------------ lines
+// ----------------------------------------------------------------------------------------- NDJSON
 
 const linesOf = (text: string) => text.trimEnd().split("\n").map((line) => JSON.parse(line));
 
@@ -251,7 +251,7 @@ Deno.test("an NDJSON scan with a limit ends with a cursor for the rest", async (
   assertEquals([rest[0].key, rest[1].done, rest[1].cursor], ["farb", true, null]);
 });
 
-/** Larger than a chunk, many to a page. */
+/** A value large enough that a scan needs many chunks and pages. */
 const LARGE = "v".repeat(150_000);
 
 Deno.test("an NDJSON scan reads at most one page per partition ahead of the client", async () => {
@@ -261,7 +261,7 @@ Deno.test("an NDJSON scan reads at most one page per partition ahead of the clie
   const reader = response.body!.getReader();
   const decoder = new TextDecoder();
   let text = decoder.decode((await reader.read()).value);
-  // One page of each partition, though the stream could be read to its end.
+  // Give the scan the chance to read ahead. It must stop at one page per partition.
   for (let i = 0; i < 100; i++) await Promise.resolve();
   assertEquals(api.node.pages.length, 2);
   for (;;) {

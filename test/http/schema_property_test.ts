@@ -1,5 +1,5 @@
-// /key is validated by hand and described by schemas: both must accept the same requests. Random requests,
-// good and bad, go through the code; their parts go through the schemas of the route's description.
+// Differential property test: the hand-written validation of `/key` and its OpenAPI schemas must
+// accept the same random requests.
 
 import { assert } from "@std/assert";
 import fc from "fast-check";
@@ -11,7 +11,7 @@ import { ROUTES } from "../../src/http/routes.ts";
 import { testSeed } from "../store/support.ts";
 import { Api, rawRequest } from "./harness.ts";
 
-/** A zod object as far as this test needs it. */
+/** The part of a zod object schema that this test uses. */
 interface ObjectSchema {
   readonly shape: Readonly<Record<string, ValueSchema>>;
 }
@@ -22,13 +22,13 @@ interface ValueSchema {
 
 interface Asked {
   readonly method: "GET" | "HEAD" | "PUT" | "DELETE";
-  /** In the path; undefined: `key64` in the query. */
+  /** Key in the path. If undefined, the query has `key64`. */
   readonly key: string | undefined;
   readonly query: Readonly<Record<string, string>>;
   readonly headers: Readonly<Record<string, string>>;
 }
 
-/** Codes by which a request is refused for what it is. */
+/** Error codes that mean that a request is malformed. */
 const REFUSALS = [
   "invalid-key",
   "key-too-long",
@@ -39,7 +39,7 @@ const REFUSALS = [
 
 // ------------------------------------------------------------------------------------------- the schemas
 
-/** A parameter's text as its schema sees it: numbers are numbers. */
+/** Reports whether a parameter matches its schema, either as a string or as a number. */
 function meets(schema: ValueSchema, text: string): boolean {
   if (schema.safeParse(text).success) return true;
   return /^\d{1,12}(?:\.\d{1,9})?$/.test(text) && schema.safeParse(Number(text)).success &&
@@ -70,7 +70,10 @@ const keyRouteConfigs = (await Promise.all(
   ),
 )).flat();
 
-/** What the description says of a request, with the rules between parameters that it has in words. */
+/**
+ * Reports whether the OpenAPI description allows a request, including the rules that it states only
+ * in prose.
+ */
 function isDescribed({ method, key, query, headers }: Asked): boolean {
   const path = key === undefined ? "/key" : "/key/{key}";
   const config = keyRouteConfigs.find((one) =>
@@ -138,7 +141,7 @@ const headerTexts = {
   ),
 };
 
-/** Any of the members, each seldom enough that many requests are good. */
+/** Generates a subset of the fields. Each is rare enough that many requests are valid. */
 function some(texts: Readonly<Record<string, fc.Arbitrary<string>>>) {
   const members = Object.entries(texts).map(([name, text]) =>
     fc.tuple(fc.nat(5), text).map(([die, value]) => die === 0 ? [name, value] as const : undefined)

@@ -1,4 +1,4 @@
-// The layer behind a real Deno.serve on loopback: what only a socket can show.
+// Tests of the HTTP API behind a real server on loopback, for behaviour that needs a socket.
 
 import { assert, assertEquals } from "@std/assert";
 import { createApp } from "../../src/http/app.ts";
@@ -38,7 +38,7 @@ async function serving(
   }
 }
 
-/** Sends bytes as they are and reads until the answer's head and `Content-Length` bytes are there. */
+/** Sends raw bytes, and reads the response's headers and `Content-Length` bytes of body. */
 async function exchange(port: number, parts: readonly (string | Uint8Array)[]): Promise<string> {
   using connection = await Deno.connect({ hostname: "127.0.0.1", port });
   for (const part of parts) {

@@ -1,5 +1,6 @@
-// A client of a shared stream whose watch always has something to send. It takes one chunk, then leaves in the way that
-// it is told. Runs in a worker: a loop that waits for it without end would hold up the test, too.
+// Worker for `shared_watch_test.ts`. It reads one chunk from a multiplexed stream whose watch
+// always has data, then disconnects or removes the watch. It runs in a worker so that a busy loop
+// in the stream cannot block the test's timeout.
 
 import { SharedStream } from "../../src/http/watch/shared_stream.ts";
 
@@ -18,7 +19,7 @@ port.onmessage = async ({ data: way }) => {
   shared.add("w", session as never);
   const reader = shared.stream.getReader();
   await reader.read();
-  // Until the stream is full and the watch waits for room.
+  // Wait until the stream is full and the watch is blocked.
   await new Promise((resolve) => setTimeout(resolve, 10));
   if (way === "disconnects") reader.cancel();
   else shared.remove("w");

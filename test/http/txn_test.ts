@@ -1,4 +1,4 @@
-// POST /txn and POST /key/:key/ttl: documents, what they do, which of them are refused.
+// Tests of `POST /txn` and `POST /key/KEY/ttl`: semantics and validation.
 
 import { assert, assertEquals } from "@std/assert";
 import { OPERATION_HELP } from "../../src/client/txn.ts";
@@ -185,7 +185,7 @@ Deno.test("a retried cross-partition transaction is applied once", async () => {
     assertEquals(second.json, first.json);
   }
   assertEquals((await api.get("/key/far")).json.value, "2");
-  // Of other partitions it says nothing that they could go by.
+  // Without `scope=all`, the session's `ack` is valid for one partition only.
   const narrow = await post(api, "/txn", document, { "pontoon-session": session });
   assertProblem(narrow, "cross-partition", "scope=all");
 });

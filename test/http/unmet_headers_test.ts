@@ -1,4 +1,5 @@
-// Headers that make another request of a write are refused, and nothing is done. Each of these was ignored once.
+// Tests that unsupported headers which would change the meaning of a write are rejected rather than
+// ignored.
 
 import { assertEquals } from "@std/assert";
 import { Api, assertProblem } from "./harness.ts";

@@ -1,4 +1,5 @@
-// How values come in and go out: content types, JSON, text, bytes, HEAD, negotiation.
+// Tests of value representations: content types, JSON, text and bytes, HEAD, and content
+// negotiation.
 
 import { assert, assertEquals } from "@std/assert";
 import { Api, assertProblem } from "./harness.ts";
@@ -54,7 +55,7 @@ Deno.test("a content type is stored verbatim and returned by raw reads", async (
     const raw = await api.get("/key/a?raw");
     assertEquals([raw.headers.get("content-type"), raw.text], [type, "<b>"]);
     assertEquals(raw.headers.get("x-content-type-options"), "nosniff");
-    // What is stored must not run as a page of this origin.
+    // Stored content must not run as a page in this origin.
     assert(raw.headers.get("content-security-policy")!.startsWith("sandbox"));
   }
 });
@@ -124,7 +125,7 @@ Deno.test("text is returned as a string, and other bytes as base64", async () =>
 
 Deno.test("Accept selects JSON or raw bytes", async () => {
   const api = new Api();
-  api.node.level = 1; // later tags name their form and cluster
+  api.node.level = 1; // at higher levels, ETags have a suffix
   await api.put("/key/a", "v");
   const bare: readonly (readonly [string | undefined, boolean])[] = [
     [undefined, false],
@@ -155,7 +156,7 @@ Deno.test("Accept selects JSON or raw bytes", async () => {
 
 Deno.test("HEAD has the headers of GET and no body", async () => {
   const api = new Api();
-  api.node.level = 1; // later tags name their form and cluster
+  api.node.level = 1; // at higher levels, ETags have a suffix
   await api.put("/key/a", "v");
   for (const target of ["/key/a", "/key/a?raw", "/key/b", "/key/%zz", "/key/a?consistency=stale"]) {
     const get = await api.get(target);

@@ -1,4 +1,4 @@
-// A poll must end when its client disconnects, wherever it is at that moment.
+// Tests that a watch poll ends when its client disconnects, at any point.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { pollChunks } from "../../src/http/watch/watch_poll.ts";

@@ -1,10 +1,10 @@
-// GET /watch?until=now: what has changed since the last time, in answers that end.
+// Tests of `GET /watch?until=now`, which polls for the changes after a cursor.
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { Api, assertProblem } from "./harness.ts";
 import { EventParser } from "../../src/client/watches/sse.ts";
 
-/** The changes of an answer, its next cursor and how far it was read. */
+/** Polls once, and returns the changes, the next cursor and the applied indexes. */
 async function poll(api: Api, query: string) {
   const { status, text } = await api.call("GET", `/watch?until=now&${query}`);
   assertEquals(status, 200, text);

@@ -1,4 +1,4 @@
-// Progress events: the same text for the same places, and never for others.
+// Tests of watch progress events and their cache.
 
 import { assert, assertEquals } from "@std/assert";
 import { type PartitionPosition, readWatchCursor } from "../../src/http/positions.ts";

@@ -1,4 +1,4 @@
-// GET /watch: what is sent, in which order, from where on, and how a stream ends.
+// Tests of `GET /watch`: events, ordering, resumption and stream termination.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { HISTORY_EVENTS_MAX } from "../../src/base/limits.ts";
@@ -92,7 +92,7 @@ Deno.test("a watch resumes after any event without gaps or duplicates", async ()
       await resumed.cancel();
     }
   }
-  // In order within each partition.
+  // Events are ordered within each partition.
   for (const partition of [PARTITION, FAR]) {
     const own = events.filter(({ data }) => data.partition === partition);
     const order = own.map(({ data }) => data.revision);
@@ -167,7 +167,7 @@ Deno.test("a cursor older than the history returns 410 with a remedy, and a lagg
     }
   };
   overflow();
-  // The fake node counts what comes by its API only.
+  // The fake node advances its index only for writes through its API.
   await api.put("/key/other", "v");
   const answer = await api.get(`/watch?prefix=k&after=${stale}`);
   assertEquals(answer.status, 410);
@@ -226,7 +226,8 @@ Deno.test("a client that disconnects during a write ends only its own stream", a
   const response = await api.app.fetch(rawRequest("GET", "/watch?prefix="));
   const reader = response.body!.getReader();
   await reader.read();
-  // An HTTP server writes inside `enqueue`, and cancels there if the client has gone.
+  // The HTTP server writes inside `enqueue`, and cancels the stream there if the client has
+  // disconnected.
   const { prototype } = ReadableStreamDefaultController;
   const { enqueue } = prototype;
   let cancelled = false;
@@ -264,7 +265,7 @@ Deno.test("a partition that stays unavailable ends the stream with a resumable c
   node.eventsOutage = () =>
     new Promise((resolve) => scheduler.schedule(200, () => resolve(failureOf("no-leader"))));
   await api.put("/key/a", "1");
-  // What was waited for already comes; what is read next fails.
+  // The read that was already pending succeeds, and the next one fails.
   const [change] = await stream.changes(1);
   assertEquals(change.data.key, "a");
   const ended = stream.changes(1);

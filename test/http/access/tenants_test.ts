@@ -1,4 +1,5 @@
-// What tokens share and what they do not: idempotency keys, sessions, leases and named objects.
+// Tests of isolation between tokens for idempotency keys, sessions, leases, locks, elections and
+// rate limits.
 
 import { assertEquals } from "@std/assert";
 import { utf8Bytes } from "../../../src/base/bytes.ts";

@@ -19,9 +19,9 @@ const SCAN_BYTES = 32 * 1024;
 const FRAME_BYTES_MAX = 64 * 1024;
 /** Allowance per array element in addition to its value, for field names and encoded keys. */
 const ELEMENT_EXTRA_BYTES = 64 * 1024;
-/** Maximum number of top-level arrays. No valid body has this many. */
+/** Maximum number of top-level arrays. Every valid body has fewer. */
 const LISTS_MAX = 16;
-/** Maximum number of fields in an operation. No valid operation has this many. */
+/** Maximum number of fields in an operation. Every valid operation has fewer. */
 const MEMBERS_MAX = 32;
 /** Worst-case expansion of one byte by JSON escaping. */
 const ESCAPED_RATIO = 6;

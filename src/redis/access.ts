@@ -1,19 +1,22 @@
-// Which clients may use the door. The answer comes from the tokens that the HTTP API goes by.
+// Authentication interface of the Redis frontend. It uses the same bearer tokens as the HTTP API.
 
 import type { Principal } from "../auth/mod.ts";
 import { latin1FromBytes, utf8Bytes } from "../base/bytes.ts";
 
 export interface Access {
-  /** Whether clients must show a token now. */
+  /** Returns whether clients must currently authenticate. */
   isGuarded(): boolean;
-  /** The principal of a token now; undefined if the token is unknown. */
+  /** Returns a token's current principal, or undefined if the token is unknown. */
   find(token: string): Principal | undefined;
-  /** Counts some requests against the principal's limit, or says why they are refused. */
+  /**
+   * Admits a request under the principal's limits, or returns the reason for rejecting it. Pair
+   * with `end`.
+   */
   begin(principal: Principal): string | undefined;
   end(principal: Principal): void;
 }
 
-/** All clients may do everything. */
+/** Access without authentication: every client may run every command. */
 export const OPEN_ACCESS: Access = {
   isGuarded: () => false,
   find: () => undefined,
@@ -21,7 +24,7 @@ export const OPEN_ACCESS: Access = {
   end: () => {},
 };
 
-/** The principal's name as clients send and get it: its UTF-8, one character per byte. */
+/** Returns the principal's name as a Redis user name: UTF-8 bytes in a latin1 string. */
 export function userNameOf({ name }: Principal): string {
   return latin1FromBytes(utf8Bytes(name));
 }

@@ -1,4 +1,5 @@
-// Whether a client may have its command: its token, the token's roles and keys, as at the HTTP door.
+// Authentication and authorization of Redis commands. A token's roles, key prefixes and limits
+// apply as they do in the HTTP API.
 
 import { allowsKey, covers, type Principal, type Role } from "../auth/mod.ts";
 import type { Key } from "../store/types.ts";
@@ -9,7 +10,7 @@ import type { Door } from "./door.ts";
 import { NO_AUTH, WRONG_PASS } from "./errors.ts";
 import { ErrorReply } from "./protocol/reply.ts";
 
-/** The user name that stands for the token's principal. */
+/** User name that is accepted with any valid token. */
 const DEFAULT_USER = "default";
 
 const REDUCED = new ErrorReply(
@@ -18,7 +19,10 @@ const REDUCED = new ErrorReply(
 
 type Server = Pick<Door, "access" | "channels" | "tracking">;
 
-/** Takes a token as the connection's own. Throws CommandError if it is unknown, or another principal's. */
+/**
+ * Authenticates a connection. Throws `CommandError` if the token is unknown or belongs to another
+ * user.
+ */
 export function login(
   client: Client,
   server: Server,
@@ -39,21 +43,23 @@ export function login(
   client.principal = principal;
 }
 
-/** Whether the client has shown a token that holds now, if there have to be any. */
+/** Returns whether the client's token is currently valid, or no authentication is required. */
 export function isProven(client: Client, server: Server): boolean {
   const { access } = server;
   if (!access.isGuarded()) return true;
-  // Tokens may have been replaced since.
+  // Look the token up again, because tokens may have been reloaded.
   const current = client.token === undefined ? undefined : access.find(client.token);
   dropWhatExceeds(client, server, current);
-  // A removed token keeps its principal: commands in flight would take none for "no restrictions".
+  // Keep the principal of a removed token, because commands in flight treat a missing principal as
+  // unrestricted.
   client.principal = current ?? client.principal;
   return current !== undefined;
 }
 
 /**
- * Drops what the client began with rights that `next` lacks. Returns whether there were such rights.
- * A subscriber or a cache would not notice that messages stop, so its connection is closed.
+ * If `next` lacks any of the client's current rights, aborts its transaction, subscriptions and
+ * tracking, and returns true. A subscriber or a client-side cache would not notice that messages
+ * stop, so its connection is closed.
  */
 function dropWhatExceeds(client: Client, server: Server, next: Principal | undefined): boolean {
   if (client.principal === undefined || covers(next, client.principal)) return false;
@@ -84,7 +90,10 @@ function rolesFor(command: Command, words: readonly string[]): readonly Role[] {
   return flags.includes("readonly") ? ["read"] : [];
 }
 
-/** Throws CommandError if the client may not have the command. Returns the principal whose limit it counts against. */
+/**
+ * Authorizes a command, or throws `CommandError`. Returns the principal whose limits it counts
+ * against.
+ */
 export function admit(
   client: Client,
   server: Server,
@@ -103,7 +112,10 @@ export function admit(
   return principal;
 }
 
-/** Counts a malformed request against the client's rate. Throws CommandError if that is used up. */
+/**
+ * Counts a malformed request against the client's rate limit. Throws `CommandError` if the limit is
+ * reached.
+ */
 export function countMalformed(client: Client, server: Server): void {
   const { access } = server;
   if (!isProven(client, server) || client.principal === undefined) return;
@@ -112,7 +124,7 @@ export function countMalformed(client: Client, server: Server): void {
   access.end(client.principal);
 }
 
-/** Throws CommandError if the principal's roles or keys don't allow the command. */
+/** Throws `CommandError` unless the principal's roles and key prefixes allow the command. */
 export function checkRights(
   principal: Principal,
   command: Command,
@@ -126,7 +138,7 @@ export function checkRights(
   checkKeys(principal, keysOf(command, words));
 }
 
-/** Throws CommandError if the principal's keys are others. */
+/** Throws `CommandError` if any key is outside the principal's prefixes. */
 export function checkKeys(principal: Principal, keys: readonly Key[]): void {
   if (keys.every((key) => allowsKey(principal, key))) return;
   throw new CommandError(

@@ -22,21 +22,21 @@ export const Cost = {
   step: 4,
   /** Comparing one character with a glob pattern. */
   comparison: 6,
-  /** Parsing or writing one byte of a structure's JSON document. */
+  /** Parsing or writing one byte of a collection's JSON. */
   documentByte: 8,
   /** Passing over one member that is already in memory, or one element of a reply. */
   element: 25,
   /** Building, measuring and collecting one nested list or pair of a reply. */
   nestedReply: 120,
-  /** Reading one member of a long structure. */
+  /** Reading one member of a large collection. */
   readMember: 100,
   /** Adding one member to a hash table, or looking it up there. */
   hashedMember: 250,
-  /** Searching a long structure for one member. */
+  /** Searching a large collection for one member. */
   search: 700,
-  /** One insertion into a long structure, or one removal from it. */
+  /** One insertion into a large collection, or one removal from it. */
   edit: 1000,
-  /** Encoding one member of a document and converting it to an item of a long structure. */
+  /** Encoding one member as JSON and converting it to an item of a large collection. */
   storedMember: 1300,
   /** Reading or writing one key. */
   key: 1000,
@@ -66,7 +66,7 @@ export class OverBudget extends Error {
   }
 }
 
-/** These are thrown again and again once a transaction is over budget, so they are built once. */
+/** Preallocated errors, because they are thrown repeatedly once a transaction is over budget. */
 const OUT_OF_WORK = new OverBudget(TOO_MUCH_WORK);
 const OUT_OF_BYTES = new OverBudget(REPLY_TOO_LARGE);
 
@@ -129,12 +129,13 @@ export function checkReplySize(reply: Reply): number {
   return sizeBytes;
 }
 
-/** The room reserved for each reply of an EXEC: enough for the error that may replace it. */
+/** Space reserved for each reply of an EXEC, enough for the error that may replace it. */
 const SHORT_REPLY_SIZE_BYTES = 128;
 
 /**
- * Bounds the reply of an EXEC whose writes are already committed. An error for the whole EXEC would
- * claim that nothing was done, so each command whose reply does not fit gets an error of its own.
+ * Bounds the reply of an EXEC whose writes are already committed. An error for the entire EXEC
+ * would imply that nothing was applied, so each command whose reply does not fit gets a separate
+ * error.
  */
 export class CommittedReplies {
   readonly replies: Reply[] = [];
@@ -148,7 +149,8 @@ export class CommittedReplies {
     this.replies.push(replyWithinBudget(() => {
       const sizeBytesMax = this.#roomBytes + SHORT_REPLY_SIZE_BYTES;
       const sizeBytes = measureReply(reply, 2, sizeBytesMax, spendOnElements);
-      // After a reply that does not fit only short ones do, so that little is measured in vain.
+      // After one reply has not fit, only short replies are accepted, which bounds the time spent
+      // on measuring.
       this.#roomBytes = Math.max(0, Math.min(this.#roomBytes, sizeBytesMax - sizeBytes));
       return sizeBytes > sizeBytesMax ? REPLY_TOO_LARGE : reply;
     }));

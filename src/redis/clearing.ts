@@ -1,4 +1,5 @@
-// Removes keys of a partition: one pass through them, page by page. A key that is written where the pass has been stays.
+// Range deletion for FLUSHDB and FLUSHALL: one paged pass over a partition. It is not atomic, so a
+// key that is written behind the scan position survives.
 
 import type { PartitionId } from "../base/ids.ts";
 import { TXN_OPERATIONS_MAX_FORMAT_1 } from "../base/limits.ts";

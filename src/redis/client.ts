@@ -1,5 +1,5 @@
-// What the door knows of one connection: the client's name, how it wants its answers, the transaction that it is
-// gathering.
+// Per-connection state of a Redis client: identity, protocol version, selected database, open
+// transaction and subscriptions.
 
 import type { LogIndex, Revision } from "../base/ids.ts";
 import type { Address } from "../platform/ports.ts";
@@ -10,80 +10,85 @@ import type { Listening } from "./push/channels.ts";
 import type { PushReply, Reply, RespVersion } from "./protocol/reply.ts";
 import type { Tracked } from "./push/tracking.ts";
 
-/** A request that waits for EXEC. */
+/** A request with its resolved command, as queued between MULTI and EXEC. */
 export interface Queued {
   readonly command: Command;
   readonly words: readonly string[];
-  /** Absent: the first. */
+  /** Database of the request. Defaults to 0. */
   readonly database?: number;
 }
 
-/** How a key was when WATCH was told of it. */
+/**
+ * Version of a key at the time of WATCH. Sent as JSON when EXEC is forwarded: do not rename the
+ * properties.
+ */
 export interface Sight {
-  /** 0: there was none. */
+  /** Revision of the key, or 0 if it was absent. */
   readonly revision: Revision;
-  /** How far the partition was then. */
+  /** Applied index of the partition at that time. */
   readonly seenAt: LogIndex;
 }
 
-/** What EXEC will carry out. */
+/** An open MULTI block. */
 export interface Transaction {
   readonly queued: Queued[];
-  /** A request was refused: EXEC will refuse all. */
+  /** Whether a request was rejected, in which case EXEC aborts. */
   isBroken: boolean;
   sizeBytes: number;
-  /** Where the next command belongs, as the SELECTs that wait say. */
+  /** Database of the next queued command, given the queued SELECT commands. */
   database: number;
 }
 
-/** The connection as commands may use it. */
+/** Operations on the connection that are available to commands. */
 export interface Line {
-  /** Tells the client something that belongs to none of its requests. */
+  /** Sends an out-of-band push message. */
   push(reply: PushReply): void;
   /**
-   * While a command waits: sends what was answered before it, and calls `onGone` if the client closes the connection
-   * meanwhile.
+   * Prepares for a blocking command: flushes the earlier replies, and calls `onGone` if the client
+   * disconnects while the command is blocked.
    */
   watchOver(onGone: () => void): void;
-  /** Ends the connection now, whatever is on its way. */
+  /** Closes the connection immediately, dropping unsent replies. */
   cut(): void;
 }
 
 export class Client {
   resp: RespVersion = 2;
-  /** The one that it has selected. */
+  /** Selected database. */
   database = 0;
   name = "";
   libraryName = "";
   libraryVersion = "";
-  /** The token that it showed, to be looked up again when tokens change. */
+  /** Bearer token of the client, retained so that it can be checked again when tokens change. */
   token: string | undefined;
   principal: Principal | undefined;
   transaction: Transaction | undefined;
   /** Keys that must not change before EXEC. */
   readonly watched = new Map<Key, Sight>();
-  /** A WATCH was refused: what comes after it must not go on without. */
+  /** Whether a WATCH failed or was revoked. EXEC must then abort instead of running unprotected. */
   isUnwatched = false;
-  /** Names of channels and patterns. */
+  /** Subscribed channels and patterns. */
   readonly listening: Readonly<Record<Listening, Set<string>>> = {
     channel: new Set(),
     pattern: new Set(),
     shard: new Set(),
   };
-  /** Its part in CLIENT TRACKING. */
+  /** CLIENT TRACKING state, if tracking is on. */
   tracked: Tracked | undefined;
-  /** Which answers are left out. */
+  /** Replies that CLIENT REPLY suppresses. */
   silence: "none" | "all" | "this and next" | "next" = "none";
-  /** It has said goodbye: what it sent after that is ignored. */
+  /** Whether the connection closes after the pending replies. Further requests are ignored. */
   isLeaving = false;
-  /** Ends the wait of the command under way with a reply; absent unless one waits. */
+  /**
+   * Callback that unblocks the current command with a reply; undefined unless a command is blocked.
+   */
   endWait: ((reply: Reply) => void) | undefined;
   lastCommand = "";
   lastUsedMs: number;
 
   /**
-   * `isStrict`: it came to the port for clients of clusters, where this node answers for the keys that it leads and
-   * says of others where they are.
+   * `isStrict` is true on the cluster-mode port, where the node serves only the keys that it leads
+   * and redirects the others with MOVED.
    */
   constructor(
     readonly id: number,
@@ -96,7 +101,7 @@ export class Client {
     this.lastUsedMs = connectedMs;
   }
 
-  /** How many channels and patterns it listens to. */
+  /** Number of subscribed channels and patterns, excluding shard channels. */
   get subscriptionCount(): number {
     return this.listening.channel.size + this.listening.pattern.size;
   }
@@ -106,13 +111,13 @@ export class Client {
     return this.subscriptionCount + this.listening.shard.size > 0 || this.tracked !== undefined;
   }
 
-  /** EXEC goes by no key any more. */
+  /** Stops watching all keys. */
   forgetWatched(): void {
     this.watched.clear();
     this.isUnwatched = false;
   }
 
-  /** As if it had just connected, except for its subscriptions. */
+  /** Resets the connection state for RESET. The caller removes subscriptions and tracking. */
   reset(): void {
     this.resp = 2;
     this.database = 0;

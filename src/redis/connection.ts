@@ -1,5 +1,6 @@
-// One client's socket: reads what came, has it carried out, writes the answers, and only then reads on. So a client that
-// takes nothing costs a bounded part of its answers, and after a while its connection.
+// The read, execute, write loop of one Redis connection. The socket is not read again until the
+// replies are written, which applies backpressure. A client that stops reading holds a bounded
+// amount of memory and is eventually disconnected.
 
 import {
   REDIS_PIPELINE_MAX,
@@ -18,10 +19,13 @@ import { ReadAhead } from "./execution/read_ahead.ts";
 import { ReplyBuffer } from "./protocol/reply_encoder.ts";
 import { REPLY_TOO_LARGE } from "./budget.ts";
 
-/** Requests that a web page can make a browser send begin like this. Redis, too, closes such connections. */
+/**
+ * First words of an HTTP request, which a web page can make a browser send to this port. Like
+ * Redis, the server closes such connections to prevent cross-protocol scripting.
+ */
 const WEB_REQUEST = /^(?:post|host:)$/i;
 
-/** What a client has sent before the door began to stop is read within this time. */
+/** Time allowed at shutdown for reading data that the client has already sent. */
 const LAST_READ_MS = 20;
 
 export interface Acceptance {
@@ -32,23 +36,28 @@ export interface Acceptance {
 
 export class ClientConnection implements Line {
   readonly client: Client;
-  /** Of its request and answers under way, as the door has counted them. */
+  /** Buffered request and reply bytes, as last reported to the server. */
   heldBytes = 0;
   readonly #door: Door;
   readonly #connection: Connection;
   readonly #parser = new RequestParser();
   readonly #answers = new ReplyBuffer();
   readonly #pipeline: Pipeline;
-  /** What follows a command that waits; read meanwhile, since only so it shows that the client has gone. */
+  /**
+   * Reader that keeps reading during a blocking command, which is the only way to detect a
+   * disconnect.
+   */
   #ahead: ReadAhead | undefined;
-  /** Since when the client has not taken what is being written, or not sent the rest of a request. */
+  /**
+   * Time since which the client has not accepted a write, or not sent the rest of a large request.
+   */
   #stalledSinceMs: number | undefined;
-  /** What the client was told unasked, and has not taken. */
+  /** Size of the push messages that have not been written yet. */
   #pushedBytes = 0;
   #writing: Promise<boolean> | undefined;
   #isReading = false;
   #isPushing = false;
-  /** The last read took all that it had room for: more has arrived, most likely. */
+  /** Whether the last read filled the buffer, so that more data has probably arrived. */
   #hasMore = false;
   #isFinishing = false;
   #isCut = false;
@@ -66,7 +75,7 @@ export class ClientConnection implements Line {
     });
   }
 
-  /** Serves the client. Resolves when the connection is closed, by either side. */
+  /** Serves the client. Resolves when either side closes the connection. */
   async run(): Promise<void> {
     try {
       await this.#serve();
@@ -92,12 +101,12 @@ export class ClientConnection implements Line {
       }
       if (fault !== undefined) this.#answer(new ErrorReply(`ERR Protocol error: ${fault.message}`));
       if (!await this.#write() || fault !== undefined || client.isLeaving) return;
-      if (requests.length === REDIS_PIPELINE_MAX) continue; // there may be more
+      if (requests.length === REDIS_PIPELINE_MAX) continue; // more may be buffered
       if (!this.#hasMore) {
         this.#pipeline.caughtUp();
         if (this.#isFinishing) return;
       }
-      // What was pushed while the answers were written goes now: nothing else would bring it.
+      // Flush the push messages that arrived during the last write, because nothing else would.
       if (!await this.#write() || !await this.#read()) return;
     }
   }
@@ -110,14 +119,14 @@ export class ClientConnection implements Line {
     const waits = this.#isReading || this.client.endWait !== undefined;
     if (!waits || this.#isPushing) return;
     this.#isPushing = true;
-    // At the end of the turn: what else is said in it goes with it.
+    // Defer the write to the end of this event-loop turn, so that its pushes share one write.
     this.#door.clock.defer(() => {
       this.#isPushing = false;
       void this.#write();
     });
   }
 
-  /** What came and is whole, REDIS_PIPELINE_MAX requests at most. */
+  /** Parses up to `REDIS_PIPELINE_MAX` complete requests from the buffered input. */
   #received(): { requests: Request[]; fault: ProtocolError | undefined } {
     const requests: Request[] = [];
     const { access } = this.#door;
@@ -160,7 +169,7 @@ export class ClientConnection implements Line {
     this.#ahead.watch(onGone);
   }
 
-  /** Goes on with what was read while a command waited, or comes next. False if the client is gone. */
+  /** Feeds the parser from the read-ahead buffer. Returns false if the client has disconnected. */
   async #readOn(ahead: ReadAhead): Promise<boolean> {
     const chunks = await ahead.take();
     if (ahead.isOver) this.#ahead = undefined;
@@ -178,7 +187,7 @@ export class ClientConnection implements Line {
     return chunks.length > 0;
   }
 
-  /** False if the client is gone. */
+  /** Reads more input into the parser. Returns false if the client has disconnected. */
   async #read(): Promise<boolean> {
     this.#isReading = true;
     try {
@@ -202,7 +211,10 @@ export class ClientConnection implements Line {
     }
   }
 
-  /** False if the client is gone. One write at a time: the next one takes all that has come meanwhile. */
+  /**
+   * Writes all queued replies, after any write in progress. Returns false if the client has
+   * disconnected.
+   */
   async #write(): Promise<boolean> {
     while (this.#writing !== undefined) await this.#writing;
     if (this.#answers.length === 0) return true;
@@ -221,7 +233,7 @@ export class ClientConnection implements Line {
         const answers = this.#answers.take();
         await this.#connection.write(answers);
         this.#door.tally.counts.writtenBytes += answers.length;
-        // One piece in each turn of the event loop: a long answer stops nobody else.
+        // Write one piece per event-loop turn, so that a large reply does not block other clients.
         if (this.#answers.length > 0) await new Promise<void>((go) => this.#door.clock.defer(go));
       }
       this.#countHeld();
@@ -235,17 +247,17 @@ export class ClientConnection implements Line {
     }
   }
 
-  /** How long the client has made no use of what is held for it. */
+  /** Returns how long the client has been stalled, or 0 if it is not. */
   stalledMs(nowMs: number): number {
     return this.#stalledSinceMs === undefined ? 0 : nowMs - this.#stalledSinceMs;
   }
 
-  /** Answers what was received, and closes. */
+  /** Replies to the requests already received, then closes the connection. */
   finish(): Promise<void> {
     this.#isFinishing = true;
     this.client.endWait?.(UNBLOCKED);
     if (this.#isReading) {
-      // What has arrived by now shows within a moment.
+      // Give the pending read time to return data that has already arrived.
       this.#door.clock.setTimer(LAST_READ_MS, () => this.#isReading && this.cut());
     }
     return this.#ended.promise;

@@ -1,5 +1,5 @@
-// Where scans stand. A cursor must fit 64 bits and a key does not, so the node keeps the places that it gave out: the
-// latest ones, which may be used again and again.
+// Table of SCAN cursors. A Redis cursor must fit in 64 bits and a key does not, so the node stores
+// recent scan positions and hands out numbers for them. A cursor can be reused until it is evicted.
 
 import { REDIS_CURSORS_MAX } from "../base/limits.ts";
 import type { PartitionId } from "../base/ids.ts";
@@ -7,7 +7,7 @@ import type { Random } from "../platform/ports.ts";
 import type { Key } from "../store/types.ts";
 import type { Client } from "./client.ts";
 
-/** A scan goes on in this partition, after a key or at its beginning. */
+/** Position at which a scan resumes: after a key, or at the start of the partition. */
 export interface ScanPosition {
   readonly partition: PartitionId;
   readonly after: Key | undefined;
@@ -24,7 +24,10 @@ export class Cursors {
    */
   readonly #byOwner = new Map<string | undefined, Positions>();
   #count = 0;
-  /** So that a cursor of the node's earlier life means nothing now. */
+  /**
+   * Next cursor. It starts at a random value so that cursors from before a restart are unlikely to
+   * be valid.
+   */
   #next: number;
 
   constructor(random: Random) {
@@ -40,7 +43,7 @@ export class Cursors {
     return cursor;
   }
 
-  /** Undefined if it was given out too long ago, to another principal, or never. */
+  /** Returns a cursor's position, or undefined if it is unknown, evicted or another principal's. */
   find({ principal }: Owner, cursor: string): ScanPosition | undefined {
     return this.#byOwner.get(principal?.name)?.get(cursor);
   }
@@ -55,7 +58,10 @@ export class Cursors {
   }
 }
 
-/** The first byte string after all that begin with `prefix`; undefined if there is none. */
+/**
+ * Returns the smallest byte string greater than every string with this prefix, or undefined if none
+ * exists.
+ */
 export function endOfPrefix(prefix: string): string | undefined {
   for (let i = prefix.length - 1; i >= 0; i--) {
     const code = prefix.charCodeAt(i);

@@ -1,27 +1,28 @@
-// Databases 1 to 15 of Redis' clients. A key of one stands in the cluster's keyspace behind its database's name; all other
-// keys are database 0. Braces count as ever, so that keys with one {tag} are of one partition whatever their database is.
+// Maps Redis's numbered databases to key prefixes. A key of database N (1 to 15) is stored under
+// `redis-select-N/`, and keys outside `redis-select-` form database 0. Hash tags apply as usual, so
+// keys with the same {tag} share a partition in every database.
 
 import type { Key } from "../store/types.ts";
 
-/** Databases that clients may select, as Redis has them unless it is told otherwise. */
+/** Number of databases, which is Redis's default. */
 export const DATABASES = 16;
 
-/** What the keys of all databases but the first begin with. */
+/** Common prefix of the keys of databases 1 to 15. */
 const NAME = "redis-select-";
 const NAME_END = "redis-select.";
 
-/** What the keys of a database begin with. */
+/** Returns the key prefix of a database. */
 export function prefixOfDatabase(database: number): string {
   return database === 0 ? "" : `${NAME}${database}/`;
 }
 
-/** Keys from `start` up to `end`, without it; undefined: to the last one. */
+/** Half-open key range. An undefined `end` means unbounded. */
 export interface KeyRange {
   readonly start: Key;
   readonly end: Key | undefined;
 }
 
-/** Where all keys of all databases but the first stand. */
+/** Range that contains databases 1 to 15. */
 export const OTHERS: KeyRange = { start: NAME, end: NAME_END };
 
 const FIRST: readonly KeyRange[] = [
@@ -29,21 +30,21 @@ const FIRST: readonly KeyRange[] = [
   { start: NAME_END, end: undefined },
 ];
 
-/** Where the keys of a database stand, in their order. */
+/** Returns the key ranges of a database, in ascending order. */
 export function rangesOfDatabase(database: number): readonly KeyRange[] {
   if (database === 0) return FIRST;
   const prefix = prefixOfDatabase(database);
   return [{ start: prefix, end: `${prefix.slice(0, -1)}0` }];
 }
 
-/** Whether a key of the cluster is one of the database's. */
+/** Returns whether a store key belongs to the database. */
 export function holdsKey(database: number, key: Key): boolean {
   return database === 0 ? !key.startsWith(NAME) : key.startsWith(prefixOfDatabase(database));
 }
 
 const NAMED = new RegExp(`^${NAME}(\\d{1,2})/`);
 
-/** The database of a key of the cluster, and the name that its clients have for it. */
+/** Splits a store key into its database and the key that Redis clients see. */
 export function nameOfKey(key: Key): { readonly database: number; readonly name: Key } {
   const found = key.startsWith(NAME) ? NAMED.exec(key) : null;
   return found === null

@@ -1,5 +1,6 @@
-// Where the cluster's nodes have their ports for clients of clusters, and which slots each of them leads. The map does
-// not say the first, so the nodes are asked for it while a client wants to know it.
+// Cluster topology for cluster-aware Redis clients: each node's cluster-mode address and the hash
+// slots that it leads. The cluster map does not contain these addresses, so they come from node
+// reports, which are polled only while clients need them.
 
 import { slotOf } from "../base/slot.ts";
 import type { NodeId } from "../base/ids.ts";
@@ -8,30 +9,30 @@ import type { Address, Clock, TimerHandle } from "../platform/ports.ts";
 import type { Key } from "../store/types.ts";
 import { ErrorReply } from "./protocol/reply.ts";
 
-/** The nodes are asked again and again for this long after the last question. */
+/** Time for which polling continues after the last `refresh`. */
 const INTEREST_MS = 60_000;
-/** How long an answer waits for a node that does not say. */
+/** Maximum time that `refresh` waits for a missing report. */
 const PATIENCE_MS = 1_000;
 const LOOK_INTERVAL_MS = 20;
 
-/** A member as clients of clusters see it: a master, maybe without slots. */
+/** A member as Redis Cluster clients see it: a master, possibly without slots. */
 export interface Master {
   readonly nodeId: NodeId;
-  /** 40 hex digits. */
+  /** Redis Cluster node ID: 40 hex digits. */
   readonly id: string;
   readonly host: string;
   readonly port: number;
   readonly isReachable: boolean;
-  /** Both ends included, ascending. */
+  /** Inclusive slot ranges in ascending order. */
   readonly slots: readonly (readonly [first: number, last: number])[];
 }
 
-/** A node's identity in the form that clients expect. */
+/** Converts a node ID to the 40-character form of Redis Cluster. */
 export function clusterIdOf(nodeId: NodeId): string {
   return nodeId.padEnd(40, "0").slice(0, 40);
 }
 
-/** Splits an address into its port and its host, without the brackets of IPv6. */
+/** Splits an address into host and port, and removes IPv6 brackets. */
 export function parseAddress(address: Address): { host: string; port: number } {
   const colon = address.lastIndexOf(":");
   const host = address.slice(0, colon).replace(/^\[|\]$/g, "");
@@ -50,7 +51,7 @@ export class Directory {
     this.#clock = clock;
   }
 
-  /** Resolves when all members in reach have said where they are, or have had their time. */
+  /** Resolves when every reachable member has reported, or after `PATIENCE_MS`. */
   async refresh(): Promise<void> {
     this.#follow();
     const deadlineMs = this.#clock.monotonicMs() + PATIENCE_MS;
@@ -71,7 +72,10 @@ export class Directory {
     this.#unfollow = undefined;
   }
 
-  /** Takes in what the nodes have said. */
+  /**
+   * Updates the addresses from the latest reports. Returns whether every reachable member is
+   * accounted for.
+   */
   #isComplete(): boolean {
     const reports = this.#service.overview.reports();
     for (const [nodeId, { report }] of reports) {
@@ -83,7 +87,7 @@ export class Directory {
     );
   }
 
-  /** Every member that has such a port. Call after `refresh`. */
+  /** Returns every member with a known Redis address. Call `refresh` first. */
   masters(): Master[] {
     const { members, routing } = this.#service.cluster();
     return members.flatMap(({ nodeId, reachable }): Master[] => {
@@ -98,7 +102,10 @@ export class Directory {
     });
   }
 
-  /** Sends a client to the node that leads the key's partition; undefined if that is not known. */
+  /**
+   * Returns a MOVED redirect to the leader of the key's partition, or undefined if its address is
+   * unknown.
+   */
   moved(key: Key): ErrorReply | undefined {
     const { routing } = this.#service.cluster();
     const partition = this.#service.partitionOf(key);

@@ -77,7 +77,10 @@ export interface DoorOptions {
 }
 
 export class Door {
-  /** The node without its keys. Commands reach those by `submit`, `draft` and `serviceFor`. */
+  /**
+   * Node information without key access. Commands reach keys through `submit`, `draft` and
+   * `serviceFor`.
+   */
   readonly service: NodeInfo;
   readonly clock: Clock;
   readonly random: Random;
@@ -96,7 +99,7 @@ export class Door {
   readonly memoryBytes: () => number | undefined;
   readonly tally: Tally;
   readonly keyCounts: KeyCounts;
-  /** The address of the plain port that SENTINEL gives to clients. */
+  /** Address of the standalone port that SENTINEL gives to clients. */
   advertisedAddress: Address | undefined;
   #lastId = 0;
   readonly #options: DoorOptions;
@@ -105,14 +108,17 @@ export class Door {
   readonly #strictKeyspace: Keyspace;
   readonly #revisions: ReadsThenWrites;
   readonly #strictRevisions: ReadsThenWrites;
-  /** What concerns several partitions shares a step only with its client's own: nobody waits for others' partitions. */
+  /**
+   * Cross-partition executors, one per client, so that no client waits for a partition that it does
+   * not use.
+   */
   readonly #spreads = new WeakMap<Client, ReadsThenWrites>();
   readonly #newSpread: () => ReadsThenWrites;
   readonly #listeners: Listener[] = [];
   readonly #scopes = new WeakMap<Principal, Scope>();
   #sweep: TimerHandle | undefined;
   #revocationPoll: TimerHandle | undefined;
-  /** Of requests and answers under way. */
+  /** Buffered request and reply bytes of all connections. */
   #heldBytes = 0;
   #isStopping = false;
 
@@ -159,8 +165,8 @@ export class Door {
   }
 
   /**
-   * Opens a port. `isStrict`: for clients of clusters. Resolves with the address bound; rejects with an Error that
-   * names the address if it can't be.
+   * Starts listening, in cluster mode if `isStrict` is set. Resolves with the bound address, or
+   * rejects with an error that names the address.
    */
   async listen(address: Address, isStrict: boolean): Promise<Address> {
     const listener = await this.#options.network.listen(
@@ -194,7 +200,10 @@ export class Door {
     });
   }
 
-  /** Connections whose clients read nothing, or don't send the rest of a long request, are closed. */
+  /**
+   * Schedules a sweep that closes connections stalled in reading replies or in sending a large
+   * request.
+   */
   #sweepLater(): TimerHandle {
     return this.clock.setTimer(REDIS_SWEEP_INTERVAL_MS, () => {
       const nowMs = this.clock.monotonicMs();
@@ -212,7 +221,10 @@ export class Door {
     });
   }
 
-  /** Call when a connection holds more or less. While all together hold too much, the worst is closed. */
+  /**
+   * Records a change in a connection's buffered bytes. While the total exceeds the limit, closes
+   * the connection with the highest product of buffered bytes and stall time.
+   */
   countHeld(differenceBytes: number): void {
     this.#heldBytes += differenceBytes;
     while (this.#heldBytes > REDIS_HELD_SIZE_BYTES_MAX) {
@@ -226,8 +238,8 @@ export class Door {
   }
 
   /**
-   * Takes no more connections, answers what was received, then closes. Resolves when all are closed, or after
-   * `graceMs`.
+   * Stops accepting connections, replies to the requests already received, and closes all
+   * connections. Resolves when they are closed, or after `graceMs`.
    */
   async stop(graceMs: number): Promise<void> {
     this.#isStopping = true;
@@ -259,31 +271,32 @@ export class Door {
     client.lastCommand = command.name;
   }
 
-  /** Logs what a script says. */
+  /** Logs a message from a Lua script. */
   tell(level: LogLevel, text: string): void {
     this.#options.log.log(level, "a Redis script says", { text });
   }
 
-  /** Returns the client's rights; undefined if the node needs no tokens. */
+  /** Returns the client's access scope, or undefined if the node requires no authentication. */
   #scopeFor({ principal, token }: Client): Scope | undefined {
     if (principal === undefined) return undefined;
     let scope = this.#scopes.get(principal);
     if (scope === undefined) {
-      // A forwarded command brings a principal but no token: the client's own node has checked it.
+      // A forwarded command has a principal but no token, because the forwarding node checked the
+      // token.
       const current = () => token === undefined ? principal : this.access.find(token);
       this.#scopes.set(principal, scope = new Scope(principal, current, this.clock));
     }
     return scope;
   }
 
-  /** Returns the node's service as the client may use it. */
+  /** Returns the node service, restricted to the client's access scope. */
   serviceFor(client: Client): NodeService {
     const scope = this.#scopeFor(client);
     const { service } = this.#options;
     return scope === undefined ? service : scopedService(service, scope);
   }
 
-  /** Carries out operations on keys of one partition in one step, as {@linkcode Keyspace} does. */
+  /** Authorizes operations on one partition and submits them to {@linkcode Keyspace}. */
   async submit(
     client: Client,
     partition: PartitionId,
@@ -318,7 +331,10 @@ export class Door {
     this.tracking.authors?.expect(client, recorded);
   }
 
-  /** Carries out what depends on keys of one partition, or of SEVERAL, as {@linkcode ReadsThenWrites} does. */
+  /**
+   * Authorizes a speculative command and submits it to {@linkcode ReadsThenWrites}. `partition` may
+   * be `SEVERAL`.
+   */
   async draft(client: Client, partition: PartitionId, draft: Draft): Promise<Drafted> {
     const revisions = partition === SEVERAL
       ? this.#spreadOf(client)
@@ -344,7 +360,9 @@ export class Door {
     return own;
   }
 
-  /** Learns the addresses to which clients will be redirected. */
+  /**
+   * Returns `outcome`, after refreshing the topology if the client will be redirected with MOVED.
+   */
   async #prepared<T extends { readonly ok: true }>(
     client: Client,
     outcome: T | Failure,
@@ -355,7 +373,10 @@ export class Door {
     return outcome;
   }
 
-  /** Whether one of the keys, which are of one partition, has a long value: it is read where this node has its items. */
+  /**
+   * Returns whether the local replica has a large collection under any of the keys, which must
+   * share a partition.
+   */
   hasLong(client: Client, keys: readonly Key[]): boolean {
     const keyspace = client.isStrict ? this.#strictKeyspace : this.#keyspace;
     const state = keys.length === 0 ? undefined : keyspace.applied(keyspace.partitionOf(keys[0]));
@@ -369,14 +390,20 @@ export class Door {
     };
   }
 
-  /** The keys that the client's port serves: all, or of a strict one those that this node leads. */
+  /**
+   * Returns the partitions that the client's port serves: all, or in cluster mode those that this
+   * node leads.
+   */
   partitionsFor(client: Client): readonly PartitionId[] {
     if (!client.isStrict) return this.service.dataPartitions();
     const { routing, nodeId } = this.service.cluster();
     return routing.filter(({ leader }) => leader === nodeId).map(({ partition }) => partition);
   }
 
-  /** The reply to a command on `key` that was not carried out, or may not have been. */
+  /**
+   * Converts the failure of a command on `key` to an error reply, which in cluster mode may be
+   * MOVED.
+   */
   refusal(client: Client, failure: Failure, key: Key): ErrorReply {
     const isElsewhere = client.isStrict && failure.code === "not-leader";
     return (isElsewhere ? this.directory.moved(key) : undefined) ?? failureReply(failure);

@@ -1,6 +1,8 @@
-// The door's errors in words. The first word is a code that clients go by: TRYAGAIN and CLUSTERDOWN make them ask again,
-// so they stand only where nothing was done and nothing will be. UNKNOWN is our own: the command may have been carried
-// out, or may yet be.
+// Error replies, and the mapping from node failures to Redis error codes.
+//
+// Clients act on the first word of an error. They retry on TRYAGAIN and CLUSTERDOWN, so those codes
+// are used only if the command was not applied and never will be. UNKNOWN is specific to Pontoon:
+// the command may have been applied, or may still be.
 
 import { latin1FromBytes, utf8Bytes } from "../base/bytes.ts";
 import type { Failure } from "../node/service.ts";
@@ -18,7 +20,7 @@ export const CROSS_PARTITION =
   "the port for all others takes any";
 export const NO_AUTH = "NOAUTH Authentication required.";
 export const WRONG_PASS = "WRONGPASS invalid username-password pair or user is disabled.";
-/** For nodes without a replica of the partition. */
+/** Error for a large collection on a node that has no replica of its partition. */
 export const TOO_LONG_HERE =
   "ERR this value is long, and this node holds no replica of it: ask one that does";
 const TOO_LONG = "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
@@ -31,7 +33,7 @@ export function wrongArguments(name: string): CommandError {
   return new CommandError(`ERR wrong number of arguments for '${name}' command`);
 }
 
-/** What a command is answered whose operation failed in the store. */
+/** Replies for the errors of individual store operations. */
 export const OPERATION_ERRORS: Readonly<Record<OperationError, ErrorReply>> = {
   "not-a-number": new ErrorReply(NOT_INTEGER),
   "wrong-type": new ErrorReply(WRONG_TYPE),
@@ -39,12 +41,14 @@ export const OPERATION_ERRORS: Readonly<Record<OperationError, ErrorReply>> = {
   "value-too-large": new ErrorReply(TOO_LONG),
   "long-value": new ErrorReply(WRONG_TYPE),
   "no-such-items": new ErrorReply(WRONG_TYPE),
-  // No command of this door asks for a lease.
+  // These two cannot occur, because no Redis command uses leases.
   "no-lease": new ErrorReply("ERR no such lease"),
   "too-many-leases": new ErrorReply("ERR too many leases"),
 };
 
-/** What a command is answered that the cluster did not carry out, or may not have. */
+/**
+ * Converts a node failure to an error reply that preserves its outcome (not applied or unknown).
+ */
 export function failureReply({ code, outcome, detail }: Failure): ErrorReply {
   if (outcome === "unknown") {
     return new ErrorReply(`UNKNOWN The command may or may not have been carried out: ${detail}`);

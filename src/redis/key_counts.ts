@@ -1,4 +1,5 @@
-// How many keys the databases have, for INFO: nodes know this of all keys together, so those of the others are counted.
+// Per-database key counts for INFO. Partitions track only their total, so databases 1 to 15 are
+// counted by scanning and database 0 is the remainder.
 
 import type { PartitionId } from "../base/ids.ts";
 import type { NodeService, RequestOptions } from "../node/service.ts";
@@ -6,7 +7,7 @@ import type { Clock } from "../platform/ports.ts";
 import { pageAfter, type PageQuery } from "../store/mod.ts";
 import { DATABASES, type KeyRange, OTHERS, rangesOfDatabase } from "./databases.ts";
 
-/** What was counted is good for so long: some clients ask whenever they connect. */
+/** Time for which counts are cached, because some clients send INFO on every connect. */
 const COUNTED_FOR_MS = 5000;
 const PAGE_SIZE_BYTES = 256 * 1024;
 
@@ -24,7 +25,10 @@ export class KeyCounts {
     this.#options = { forward: "forward", timeoutMs };
   }
 
-  /** By database, as of the last count. Of the partitions that this node holds: all of them in a cluster of three. */
+  /**
+   * Key counts by database, as of the last scan. The total covers only partitions with a replica on
+   * this node.
+   */
   get all(): readonly number[] {
     const { partitions } = this.#service.cluster();
     const total = partitions.reduce((sum, { keys = 0 }) => sum + keys, 0);
@@ -32,7 +36,9 @@ export class KeyCounts {
     return [Math.max(0, total - others), ...this.#others];
   }
 
-  /** Never rejects: what can't be counted stands as before. */
+  /**
+   * Refreshes the counts if they are stale. Never rejects: on failure the previous counts remain.
+   */
   count(): Promise<void> {
     if (this.#clock.monotonicMs() - this.#countedMs < COUNTED_FOR_MS) return Promise.resolve();
     this.#counting ??= this.#count().catch(() => {}).finally(() => {

@@ -1,4 +1,4 @@
-// The door for clients of Redis: start reading at door.ts.
+// Entry point of the Redis frontend. Start reading at `door.ts`, then `execution/pipeline.ts`.
 
 export { type Access, OPEN_ACCESS } from "./access.ts";
 export { Door, type DoorOptions } from "./door.ts";

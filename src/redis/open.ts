@@ -1,4 +1,5 @@
-// Opens the door's two ports. If one is taken, the log says so, and the node serves its other ports as before.
+// Starts the Redis server on its standalone and cluster-mode ports. A port that cannot be bound is
+// logged, and the node keeps running without it.
 
 import type { Address } from "../platform/ports.ts";
 import { Door, type DoorOptions } from "./door.ts";
@@ -6,22 +7,25 @@ import { Door, type DoorOptions } from "./door.ts";
 export interface Ports {
   readonly plain: Address;
   readonly strict: Address;
-  /** The strict port's address, as clients of clusters are told it. */
+  /** Address of the cluster-mode port that is advertised to clients. */
   readonly advertise: Address;
-  /** The address of the plain port that Sentinel clients are given; by default the bound one. */
+  /**
+   * Address of the standalone port that is advertised to Sentinel clients. Defaults to the bound
+   * address.
+   */
   readonly advertisePlain?: Address;
 }
 
 export interface OpenDoor {
-  /** Of the plain port. */
+  /** Bound address of the standalone port. */
   readonly address: Address;
-  /** Where clients of clusters are to go for the keys that this node leads. */
+  /** Address to which cluster-aware clients are redirected for the keys that this node leads. */
   readonly announced: Address;
-  /** Answers what was received, and closes. */
+  /** Replies to the requests already received, then closes all connections. */
   stop(graceMs: number): Promise<void>;
 }
 
-/** Undefined if the plain port can't be bound. */
+/** Starts the server. Returns undefined if the standalone port cannot be bound. */
 export async function openDoor(options: DoorOptions, ports: Ports): Promise<OpenDoor | undefined> {
   const door = new Door(options);
   const bind = async (address: Address, isStrict: boolean): Promise<Address | undefined> => {
@@ -39,7 +43,7 @@ export async function openDoor(options: DoorOptions, ports: Ports): Promise<Open
   if (address === undefined) return undefined;
   door.advertisedAddress = ports.advertisePlain ?? address;
   const strict = await bind(ports.strict, true);
-  // Without a strict port the plain one has to do: it serves every key.
+  // Without a cluster-mode port, advertise the standalone port, which serves every key.
   const announced = strict === undefined ? address : ports.advertise;
   return { address, announced, stop: (graceMs) => door.stop(graceMs) };
 }

@@ -1,6 +1,6 @@
-// Glob patterns for keys, members and channels: `*`, `?`, `[ab]`, `[^a]`, `[a-c]`, and `\` before a
-// literal character. Matching backtracks only to the last star, so it takes at most the pattern's
-// length times the text's. It charges that work to the open budget.
+// Glob matching for keys, members and channels: `*`, `?`, `[ab]`, `[^a]`, `[a-c]`, and `\` before a
+// literal character. Matching backtracks only to the last star, so it takes O(pattern length ×
+// input length) steps, which are charged to the current work budget.
 
 import { REDIS_PATTERN_SIZE_BYTES_MAX } from "../base/limits.ts";
 import { Cost, spend } from "./budget.ts";
@@ -89,7 +89,7 @@ function matches(
 ): boolean {
   let next = 0;
   let at = 0;
-  /** The token after the last star, and where that star's text ends so far. */
+  /** Index of the token after the last star. `starEnd` is the end of that star's match so far. */
   let afterStar = -1;
   let starEnd = 0;
   let steps = 0;
@@ -124,7 +124,7 @@ export function matcherOf(pattern: string): Matcher {
   return (text) => matches(compiled, text, Infinity, spend);
 }
 
-/** Matches within `units` of work. A text that would take more does not match. */
+/** Matches within `units` of work. An input that would take more does not match. */
 export type BoundedMatcher = (text: string, units: number) => boolean;
 
 /** Compiles a pattern that is matched outside any request's budget. Throws as `matcherOf`. */
@@ -133,7 +133,7 @@ export function compileBoundedMatcher(pattern: string): BoundedMatcher {
   return (text, units) => matches(compiled, text, units / Cost.comparison, () => {});
 }
 
-/** What every text that matches begins with. */
+/** Returns the literal prefix that every matching string starts with. */
 export function prefixOf(pattern: string): string {
   const end = pattern.search(/[*?[\\]/);
   if (end < 0) return pattern;

@@ -1,5 +1,6 @@
-// Commands that are no more than operations of the store, on their way to partitions: neighbours go together, in portions
-// that are cut where they may be.
+// Batches of store operations for one connection's pipeline. Consecutive commands for a partition
+// are merged into a batch, which can be split between commands or within a divisible command such
+// as MGET.
 
 import { assert } from "../base/assert.ts";
 import {
@@ -15,20 +16,20 @@ import { type Done, isRead } from "./execution/answers.ts";
 import { NO_LIST, type Reply } from "./protocol/reply.ts";
 import { REPLY_TOO_LARGE } from "./budget.ts";
 
-/** Work on its way. */
+/** A command whose store operations are in flight. */
 export interface Task {
   readonly work: Work;
   readonly call: Call;
-  /** By the places of its operations. */
+  /** Results by operation index. */
   readonly results: TxnOperationResult[];
-  /** How many operations have no outcome yet. */
+  /** Number of operations that have no result yet. */
   missing: number;
   failure: Failure | undefined;
-  /** The reply, once it is known that there is no other. */
+  /** Final reply, if it is decided without `results`, for example by an error. */
   reply: Reply | undefined;
-  /** A part of it was done, with or without the rest. */
+  /** Whether at least one operation has been executed. */
   isBegun: boolean;
-  /** Of the values that its results hold. */
+  /** Total size of the values in `results`. */
   readBytes: number;
   timeMs: number;
 }
@@ -47,23 +48,23 @@ export function taskOf(work: Work, call: Call): Task {
   };
 }
 
-/** Tasks' operations on one partition that go together, in order. */
+/** Operations on one partition that are submitted together, in order. */
 export interface Portion {
   readonly operations: readonly TxnOperation[];
-  /** Of each operation. */
+  /** Task of each operation. */
   readonly owners: readonly Task[];
-  /** Of each operation, in its task. */
+  /** Index of each operation within its task. */
   readonly places: readonly number[];
 }
 
-/** A portion that more may join. */
+/** A batch under construction. */
 export class OpenPortion implements Portion {
   readonly operations: TxnOperation[] = [];
   readonly owners: Task[] = [];
   readonly places: number[] = [];
   #onlyReads = true;
 
-  /** Whether `count` operations of a task may join, of which this is the next one. */
+  /** Returns whether `count` operations of a task, starting with `next`, may join the batch. */
   hasRoom(task: Task, next: TxnOperation, count: number): boolean {
     const last = this.owners.at(-1);
     const isGuarded = (task.work.requires ?? last?.work.requires) !== undefined;
@@ -81,7 +82,7 @@ export class OpenPortion implements Portion {
   }
 }
 
-/** The key that decides where an operation goes. */
+/** Returns the key by which an operation is routed. */
 export function keyOf(operation: TxnOperation): Key {
   assert("key" in operation, "a command's operations name a key each");
   return operation.key;
@@ -99,13 +100,16 @@ function isSeam({ owners }: Portion, at: number): boolean {
   return owners[at] !== owners[at - 1] || owners[at].work.divisible === true;
 }
 
-/** Whether it is more than what has to be done in one step. */
+/** Returns whether the batch can be split without breaking an atomic command. */
 export function mayBeCut({ owners }: Portion): boolean {
   const [first] = owners;
   return owners.length > 1 && (owners.at(-1) !== first || first.work.divisible === true);
 }
 
-/** The portion in two, the first with `count` operations if it may be cut there; undefined if it can't be cut. */
+/**
+ * Splits a batch in two, after `count` operations if allowed and otherwise at a nearby command
+ * boundary. Returns undefined if it cannot be split.
+ */
 export function cut(portion: Portion, count: number): [Portion, Portion] | undefined {
   if (!mayBeCut(portion)) return undefined;
   let at = Math.max(1, count);
@@ -114,7 +118,7 @@ export function cut(portion: Portion, count: number): [Portion, Portion] | undef
   return [part(portion, 0, at), part(portion, at)];
 }
 
-/** The portion cut into its tasks. */
+/** Splits a batch into one batch per task. */
 export function singlesOf(portion: Portion): Portion[] {
   const singles: Portion[] = [];
   const { owners } = portion;
@@ -125,10 +129,10 @@ export function singlesOf(portion: Portion): Portion[] {
   return singles;
 }
 
-/** What became of a portion. */
+/** Result of a batch. */
 export type Delivered = Failure | Omit<Done, "appliedIndex">;
 
-/** Gives its tasks their part of the outcome. Returns how many bytes of values they got. */
+/** Distributes a batch's result to its tasks. Returns the total size of the values read. */
 export function deliver({ owners, places }: Portion, outcome: Delivered): number {
   let readBytes = 0;
   owners.forEach((owner, i) => {

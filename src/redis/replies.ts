@@ -1,11 +1,13 @@
-// From what the store answered to what the client is answered.
+// Converts store results and command errors to Redis replies.
 
 import type { PartitionTimeMs, TxnOperationResult } from "../store/types.ts";
 import { CommandError, type Work } from "./commands/command.ts";
 import { OPERATION_ERRORS } from "./errors.ts";
 import { ErrorReply, type Reply } from "./protocol/reply.ts";
 
-/** The reply to work that was done, or that one of its operations refused. */
+/**
+ * Builds a command's reply from its results, or returns the error of its first failed operation.
+ */
 export function replyOf(
   work: Work,
   results: readonly TxnOperationResult[],
@@ -23,13 +25,13 @@ export function replyOf(
   }
 }
 
-/** What a command has thrown as its reply. Throws what is no CommandError. */
+/** Converts a `CommandError` to a reply. Rethrows any other error. */
 export function errorReply(error: unknown): ErrorReply {
   if (error instanceof CommandError) return new ErrorReply(error.message);
   throw error;
 }
 
-/** What `make` returns, or the error that it throws as a reply. */
+/** Returns the result of `make`, or the `CommandError` that it throws as a reply. */
 export function replying(make: () => Reply): Reply {
   try {
     return make();

@@ -1,5 +1,6 @@
-// Stands for all partitions together, so that what concerns several of them goes the same way as what concerns one
-// (read_then_write.ts): records are read as of one moment, and changes are done in all partitions or in none.
+// Cross-partition keyspace. It presents all partitions as one, so that cross-partition commands use
+// the same optimistic executor as others (`read_then_write.ts`). Reads are linearizable
+// multi-partition reads, and writes use two-phase commit.
 
 import type { PartitionId } from "../base/ids.ts";
 import { WriteSession } from "../node/write_session.ts";
@@ -13,7 +14,7 @@ import {
 } from "./execution/answers.ts";
 import { Keyspace } from "./execution/keyspace.ts";
 
-/** Where keys are that are of several partitions. */
+/** Pseudo-partition ID for keys that span partitions. */
 export const SEVERAL: PartitionId = -1;
 
 export class SpreadKeyspace extends Keyspace {
@@ -30,7 +31,10 @@ export class SpreadKeyspace extends Keyspace {
     return SEVERAL;
   }
 
-  /** What this node has applied of several partitions is of no one moment. */
+  /**
+   * Returns undefined, because the local replicas of different partitions do not form a consistent
+   * snapshot.
+   */
   override applied(): undefined {}
 
   override hasLongValues(): boolean {

@@ -1,4 +1,5 @@
-// The store says of a structure that it is no number; a client of Redis is told that its type is wrong.
+// Maps the store's `not-a-number` error to WRONGTYPE when the key holds a collection, as Redis
+// clients expect.
 
 import type { PartitionId } from "../base/ids.ts";
 import type { RecordView, TxnOperation, TxnOperationResult } from "../store/types.ts";
@@ -13,7 +14,7 @@ function isNoNumber(result: TxnOperationResult): boolean {
   return result.kind === "failed" && result.error === "not-a-number";
 }
 
-/** The result of an operation on a key that holds `record`. */
+/** Corrects the result of an operation, given the record of its key. */
 export function withType(
   result: TxnOperationResult,
   record: RecordView | undefined,
@@ -22,7 +23,10 @@ export function withType(
   return isStructure && isNoNumber(result) ? WRONG_TYPE : result;
 }
 
-/** The same for an outcome; its failed operations' keys are looked at once more. */
+/**
+ * Corrects all results of a submission. It re-reads the keys of the operations that failed with
+ * `not-a-number`.
+ */
 export async function withTypes(
   keyspace: Keyspace,
   partition: PartitionId,

@@ -1,6 +1,6 @@
-// How Redis' strings and the cluster's values meet: a string is a value of any content type, and a value that a client
-// of Redis writes gets the type that HTTP gives to a body without one. The types of structures (structures/) are no
-// strings.
+// Conversions between Redis strings and store values. Any value whose content type is not a
+// collection type is a Redis string. A string written through Redis gets the content type that HTTP
+// infers for a body without one.
 
 import { bytesFromLatin1, isUtf8 } from "../base/bytes.ts";
 import { Slab } from "../base/codec.ts";
@@ -14,13 +14,13 @@ import { DeferredString, type ErrorReply } from "./protocol/reply.ts";
 import { kindOf } from "./structures/structure.ts";
 import { readValue } from "./structures/structures.ts";
 
-/** Bytes of a request as a value to write. */
+/** A request argument converted to a store value. */
 export interface Written {
   readonly value: Uint8Array;
   readonly contentType: ContentType;
 }
 
-/** Of values on their way into the log, which copies them. */
+/** Allocator for values that live only until the log has copied them. */
 const slab = new Slab();
 
 export function written(text: string): Written {
@@ -28,19 +28,22 @@ export function written(text: string): Written {
   return { value, contentType: isUtf8(value) ? TEXT_TYPE : BYTES_TYPE };
 }
 
-/** The kind of value in Redis' words. */
+/** Returns the type of a record as Redis's TYPE command names it. */
 export function typeOf(record: RecordView | undefined): string {
   return record === undefined ? "none" : kindOf(record.contentType) ?? "string";
 }
 
-/** Throws CommandError if the key holds something else than a string. */
+/** Throws WRONGTYPE if the record holds a collection. */
 export function checkString(record: RecordView | undefined): void {
   if (record !== undefined && kindOf(record.contentType) !== undefined) {
     throw new CommandError(WRONG_TYPE);
   }
 }
 
-/** The string that a key holds, one character per byte; null if there is none. Throws as {@linkcode checkString}. */
+/**
+ * Returns a record's value as a latin1 string, or null if it is absent. Throws like {@linkcode
+ * checkString}.
+ */
 export function stringOf(record: RecordView | undefined): string | null {
   checkString(record);
   return record === undefined ? null : readValue(record.value);
@@ -52,7 +55,7 @@ export function deferString({ value }: RecordView): string | DeferredString {
   return new DeferredString(plainLength(value), () => readValue(value));
 }
 
-/** What the state holds, as a command carries it to another key. */
+/** Converts a stored value to the form that a put carries, without decompressing it. */
 export function commandValueOf(value: StoredValue): CommandValue {
   const stored = wholeValue(value);
   return typeof stored === "string"
@@ -62,7 +65,7 @@ export function commandValueOf(value: StoredValue): CommandValue {
 
 const TOO_LONG = OPERATION_ERRORS["value-too-large"];
 
-/** The error of work that would write a longer value than there may be; undefined if there is none. */
+/** Returns an error if any operation would write a value larger than `sizeBytesMax`. */
 export function tooLong({ operations }: Work, sizeBytesMax: number): ErrorReply | undefined {
   const isTooLong = operations.some((operation) =>
     "value" in operation && commandValueLength(operation.value) > sizeBytesMax

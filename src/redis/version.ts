@@ -1,4 +1,4 @@
-// What clients are told that they speak to: they choose by it what they may ask for.
+// The Redis version that the frontend reports. Client libraries use it to detect features.
 
-/** The version whose commands and answers the door has. */
+/** Version whose commands and replies the frontend implements. */
 export const REDIS_VERSION = "7.0.15";

@@ -1,6 +1,11 @@
-// Clients that wait until a key has something for them. However many wait for a key, one look at its partition's history
-// rings for all. Of clients that take from each other only the first one tries: what it leaves behind is a change again,
-// which rings for the next one. A ring must never be lost: a client that leaves without a try passes it on.
+// Wait queues for blocking commands such as BLPOP and XREAD BLOCK.
+//
+// All clients blocked on a key share one watch on the partition's history. Among clients that
+// compete for elements, a change wakes only the first, which avoids a thundering herd. If its pop
+// leaves elements, that write wakes the next client.
+//
+// Invariant: no lost wakeups. A client that is woken and leaves without retrying its command must
+// wake the next one.
 
 import type { NodeService } from "../../node/service.ts";
 import type { Key } from "../../store/types.ts";
@@ -10,16 +15,19 @@ export interface BlockedClientsOptions extends FollowerOptions {
   readonly service: Pick<NodeService, "partitionOf" | "readMany" | "events">;
 }
 
-/** What a client waits for. */
+/** Description of a blocked command. */
 export interface Waiter {
   readonly keys: readonly Key[];
-  /** Clients of one queue take from each other, and are served one by one. Absent: it only reads. */
+  /**
+   * Name of the queue whose clients compete for elements and are woken one at a time. Omitted for
+   * pure readers.
+   */
   readonly queue?: string;
-  /** Whether it is also rung for when a key is gone. */
+  /** Whether the client is also woken when a key is deleted or expires. */
   readonly needsKeys?: boolean;
 }
 
-/** One client's place in the lines of its keys. */
+/** One blocked client's entry in the wait queues of its keys. */
 export class WaitingClient {
   readonly queue: string | WaitingClient;
   readonly needsKeys: boolean;
@@ -34,22 +42,22 @@ export class WaitingClient {
     for (const line of lines) line.enter(this);
   }
 
-  /** Resolves when one of the keys may have got something since the last call. */
+  /** Resolves when one of the keys may have received data since the last call. */
   async rung(): Promise<void> {
     if (!this.#isRung) await new Promise<void>((wake) => this.#wake = wake);
     this.#isRung = false;
   }
 
   /**
-   * Call it once, when the client waits no more; `rung` may then never resolve. `leavesSomething`: there may be more than
-   * it took.
+   * Removes the client from its queues. Call it exactly once; a pending `rung` may then never
+   * resolve. Set `leavesSomething` if elements may remain, so that the next client is woken.
    */
   leave({ leavesSomething }: { readonly leavesSomething: boolean }): void {
     for (const line of this.#lines) line.leave(this);
     if (this.#isRung || leavesSomething) { for (const line of this.#lines) line.ring(this.queue); }
   }
 
-  /** Whether it waits, and no ring has reached it yet. */
+  /** Whether the client is waiting and has not been woken yet. */
   get isFree(): boolean {
     return this.#wake !== undefined;
   }
@@ -61,7 +69,7 @@ export class WaitingClient {
   }
 }
 
-/** Those who wait for one key, each queue in the order in which they came. */
+/** The clients blocked on one key, in FIFO order per queue. */
 class Line {
   readonly #queues = new Map<WaitingClient["queue"], Set<WaitingClient>>();
   readonly #key: Key;
@@ -81,7 +89,7 @@ class Line {
     if (places !== undefined) return void places.add(place);
     this.#queues.set(place.queue, new Set([place]));
     if (isFirst) this.#follower = this.#follow();
-    // Something may have come since it tried: until now the line did not ring for its queue.
+    // Data may have arrived since the client's attempt, when its queue did not exist to be woken.
     else place.ring();
   }
 
@@ -94,7 +102,9 @@ class Line {
     this.#follower?.end();
   }
 
-  /** For the first who waits in the queue; if all are trying, the first of them tries again. */
+  /**
+   * Wakes the first idle client of a queue. If all are retrying, the first one retries once more.
+   */
   ring(queue: WaitingClient["queue"]): void {
     const places = this.#queues.get(queue);
     if (places === undefined) return;
@@ -107,14 +117,14 @@ class Line {
     for (const queue of [...this.#queues.keys()]) this.ring(queue);
   }
 
-  /** For all clients that have to know that the key is gone. */
+  /** Wakes all clients that must learn that the key no longer exists. */
   #ringForLoss(): void {
     for (const places of this.#queues.values()) {
       for (const place of places) if (place.needsKeys) place.ring();
     }
   }
 
-  /** Rings for what the key holds, and for each change. */
+  /** Starts a watch that wakes clients for the key's current value and for every change. */
   #follow(): Follower {
     const key = this.#key;
     return new Follower(this.#options, {
@@ -130,7 +140,7 @@ class Line {
   }
 }
 
-/** All who wait at this node. */
+/** All blocked clients of this node. */
 export class BlockedClients {
   readonly #options: BlockedClientsOptions;
   readonly #lines = new Map<Key, Line>();
@@ -139,7 +149,10 @@ export class BlockedClients {
     this.#options = options;
   }
 
-  /** A place behind all who wait for one of the keys. What they hold by now rings, too. */
+  /**
+   * Appends a client to the wait queues of its keys. Data that is already present also causes a
+   * wakeup.
+   */
   enter(waiter: Waiter): WaitingClient {
     return new WaitingClient([...new Set(waiter.keys)].map((key) => this.#lineOf(key)), waiter);
   }

@@ -1,5 +1,5 @@
-// Carries out a command that waits where it finds nothing: tries, waits until one of its keys has changed, tries again.
-// Nothing is taken for a client that has gone by then.
+// Retry loop of blocking commands: attempt the command, wait until one of its keys changes, and
+// attempt it again. No new attempt starts once the client is known to have disconnected.
 
 import type { Key } from "../../store/types.ts";
 import type { Call, Edit } from "../commands/command.ts";
@@ -10,10 +10,10 @@ import { placeOf } from "../execution/transaction.ts";
 import type { Waiter } from "./blocked_clients.ts";
 import { REDIS_BLOCKING_KEYS_MAX } from "../../base/limits.ts";
 
-/** Timers hold no more; about 24 days. */
+/** Maximum timer delay, about 24.8 days. */
 const WAIT_MS_MAX = 2 ** 31 - 1;
 
-/** To a command that waits at a node that stops. */
+/** Reply to a blocked command when the node shuts down. */
 export const UNBLOCKED = new ErrorReply(
   "UNBLOCKED this node stops; nothing was taken: ask another one",
 );
@@ -22,17 +22,23 @@ const TOO_MANY_KEYS = new ErrorReply(
   `ERR the command would wait for more than the limit of ${REDIS_BLOCKING_KEYS_MAX} keys`,
 );
 
-/** How a command waits. */
+/** A parsed blocking command. */
 export interface BlockingCall extends Waiter {
-  /** In the order in which they are tried. They may be of several partitions. */
+  /** Keys in the order in which they are tried. They may span partitions. */
   readonly keys: readonly Key[];
-  /** `Infinity`: as long as it takes. */
+  /** Timeout; `Infinity` blocks indefinitely. */
   readonly timeoutMs: number;
-  /** Whether it goes on waiting for a key that has got another type meanwhile. */
+  /** Whether the command stays blocked if a key receives a value of another type. */
   readonly ignoresOtherTypes: boolean;
-  /** Words that go on where it is now; absent: its own. */
+  /**
+   * Returns the arguments with which a retry resumes at the current position. If omitted, they do
+   * not change.
+   */
   words?(): readonly string[];
-  /** Tries some of the keys, which are of one partition. Its reply is null or NO_LIST where there is nothing. */
+  /**
+   * Builds one attempt on keys of one partition. Its reply is null or `NO_LIST` if no data is
+   * available.
+   */
   edit(keys: readonly Key[]): Edit;
 }
 
@@ -65,7 +71,7 @@ export async function carryOutBlocking(
       const found = await attempt(call, blockingCall);
       const isOfOtherType = found instanceof ErrorReply && found.text === WRONG_TYPE;
       if (isOfOtherType && blockingCall.ignoresOtherTypes) continue;
-      // It may have been rung for one key, and taken from another.
+      // The client may have been woken for one key and have consumed from another.
       leavesSomething = found instanceof ErrorReply || blockingCall.keys.length > 1;
       if (found !== undefined) return found;
     }
@@ -76,7 +82,10 @@ export async function carryOutBlocking(
   }
 }
 
-/** Undefined if there is nothing. Another node may give the call other words to go on with. */
+/**
+ * Makes one attempt, and returns undefined if there is no data. If the command is forwarded, the
+ * other node may replace `call.words` for later attempts.
+ */
 async function attempt(
   call: Call & { words: readonly string[] },
   blockingCall: BlockingCall,
@@ -96,7 +105,7 @@ async function attempt(
   return undefined;
 }
 
-/** Neighbours of one partition together, in their order. */
+/** Splits keys into consecutive runs that share a partition. */
 function byPartition({ door }: Call, keys: readonly Key[]): Key[][] {
   const runs: Key[][] = [];
   for (const key of keys) {

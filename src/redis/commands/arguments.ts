@@ -1,4 +1,5 @@
-// Numbers in a request, as strict as Redis reads them: no sign but the minus, no zeros ahead, no spaces.
+// Parsers for integer arguments. They are as strict as Redis: no plus sign, no leading zeros and no
+// spaces.
 
 import { NOT_INTEGER } from "../errors.ts";
 import { CommandError } from "./command.ts";
@@ -7,39 +8,45 @@ const INTEGER = /^(?:0|-?[1-9]\d{0,18})$/;
 export const INT64_MAX = 2n ** 63n - 1n;
 export const INT64_MIN = -(2n ** 63n);
 
-/** A signed 64-bit number; undefined if the text is none. */
+/** Parses a signed 64-bit integer. Returns undefined if the string is not one. */
 export function int64Of(text: string): bigint | undefined {
   if (!INTEGER.test(text)) return undefined;
   const value = BigInt(text);
   return value > INT64_MAX || value < INT64_MIN ? undefined : value;
 }
 
-/** Throws CommandError if the text is no signed 64-bit number. */
+/** Parses a signed 64-bit integer. Throws `CommandError` if the string is not one. */
 export function bigIntegerOf(text: string): bigint {
   const value = int64Of(text);
   if (value === undefined) throw new CommandError(NOT_INTEGER);
   return value;
 }
 
-/** The same, as a number that is exact up to 2^53 and near beyond it: for counts, offsets, indexes. */
+/** Parses a count, offset or index. Values beyond 2^53 are rounded. Throws `CommandError`. */
 export function integerOf(text: string): number {
   return Number(bigIntegerOf(text));
 }
 
-/** The same, which has to be `least` at least; else the error says `message`, whatever is wrong. */
+/**
+ * Parses an integer that is at least `least`. Any invalid input throws `CommandError` with
+ * `message`.
+ */
 export function integerFrom(text: string, least: number, message: string): number {
   const value = int64Of(text);
   if (value === undefined || value < least) throw new CommandError(`ERR ${message}`);
   return Number(value);
 }
 
-/** Where a number may have a fraction, whole numbers may also be given in hexadecimal: in decimal digits. */
+/**
+ * Converts a hexadecimal integer, which Redis accepts as a float, to decimal. Returns other input
+ * unchanged.
+ */
 export function withoutHexadecimal(text: string): string {
   const found = /^([+-]?)(0x[\da-f]{1,15})$/i.exec(text);
   return found === null ? text : found[1] + BigInt(found[2]);
 }
 
-/** An integer reply for decimal digits. */
+/** Converts decimal digits to an integer reply without loss of precision. */
 export function integerReply(digits: string): number | bigint {
   return digits.length <= 15 ? Number(digits) : BigInt(digits);
 }

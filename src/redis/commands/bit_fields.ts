@@ -46,7 +46,7 @@ function parseField(type: string, offset: string): Field {
   };
 }
 
-/** Parses the words after the key. Throws CommandError. */
+/** Parses the arguments after the key. Throws `CommandError`. */
 function parseOperations(words: readonly string[]): Operation[] {
   const operations: Operation[] = [];
   let overflow: Operation["overflow"] = "WRAP";
@@ -127,7 +127,10 @@ class Bits {
     if (length > this.#text.length) this.#changes.set(length - 1, 0);
   }
 
-  /** Returns one splice that covers all changes, or nothing, so that a no-op leaves WATCH alone. */
+  /**
+   * Returns one splice that covers all changes, or no operation, so that a no-op does not trigger
+   * WATCH.
+   */
   toOperations(key: Key): TxnOperation[] {
     if (this.#changes.size === 0) return [];
     const offset = this.#changes.keys().reduce((a, b) => Math.min(a, b));

@@ -1,4 +1,5 @@
-// Strings as rows of bits. Bit 0 is the highest one of the first byte.
+// Bitmap commands: SETBIT, GETBIT, BITCOUNT, BITPOS and BITOP. Bit 0 is the most significant bit of
+// the first byte.
 
 import { latin1FromBytes, writeLatin1 } from "../../base/bytes.ts";
 import { REDIS_BITOP_SIZE_BYTES_MAX } from "../../base/limits.ts";
@@ -12,7 +13,7 @@ import { BYTES_TYPE } from "../../base/content_type.ts";
 import { rangeOf } from "./strings.ts";
 import { Cost, spend } from "../budget.ts";
 
-/** As far as Redis counts: 512 MiB. */
+/** Largest bit offset that Redis accepts, which corresponds to 512 MiB. */
 const OFFSET_MAX = 2 ** 32 - 1;
 
 /** Parses an offset that counts units of `unitBits` bits. Throws CommandError. */
@@ -61,7 +62,7 @@ function getBit({ words }: Call): Work {
   return readOne(words[1], (record) => bitAt(stringOf(record) ?? "", offset));
 }
 
-/** Whether places are counted in bits. Throws CommandError. */
+/** Parses the BIT or BYTE option and returns whether indexes count bits. Throws `CommandError`. */
 function countsBits(unit: string | undefined): boolean {
   if (unit === undefined) return false;
   const name = unit.toUpperCase();
@@ -118,12 +119,12 @@ function bitPosition({ words: [, key, wanted, start, end, ...rest] }: Call): Wor
     if (record === undefined) return bit === 1n ? -1 : 0;
     const text = stringOf(record)!;
     const length = 8 * text.length / unit;
-    // Unlike BITCOUNT, it takes places before the first for the first, also where the range ends before it starts.
+    // Unlike BITCOUNT, BITPOS clamps negative indexes to 0 even if the range ends before it starts.
     const placeOf = (index: number) => index < 0 ? Math.max(0, length + index) : index;
     const [from, to] = rangeOf(placeOf(first), placeOf(last), length);
     if (from === to) return -1;
     const found = findBit(text, Number(bit), from * unit, to * unit);
-    // Without an end the string goes on in zeros.
+    // Without an end index, the string is treated as padded with zeros.
     return found < 0 && bit === 0n && end === undefined ? to * unit : found;
   });
 }
@@ -134,7 +135,10 @@ const OPERATIONS: Readonly<Record<string, (a: number, b: number) => number>> = {
   XOR: (a, b) => a ^ b,
 };
 
-/** Combines strings, padded with zeros to `length`, 32 bits at a time. Without `combine`: NOT. */
+/**
+ * Combines strings, padded with zeros to `length`, 32 bits at a time. Computes NOT if `combine` is
+ * undefined.
+ */
 function combineBits(
   [first, ...others]: readonly string[],
   length: number,
@@ -203,7 +207,7 @@ export const BIT_COMMANDS: readonly Command[] = [
     name: "getbit",
     arity: 3,
     flags: ["readonly", "fast"],
-    summary: "A bit.",
+    summary: "Returns a bit.",
     work: getBit,
   },
   {

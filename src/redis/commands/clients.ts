@@ -1,4 +1,5 @@
-// CLIENT: the name and settings of a connection, and the list of the others.
+// CLIENT subcommands that name, configure, list, unblock and close connections. Tracking is in
+// `tracking.ts`.
 
 import type { Client } from "../client.ts";
 import { syntaxError } from "../errors.ts";
@@ -29,7 +30,10 @@ function flagsOf(client: Client): string {
   return flags.filter(Boolean).join("") || "N";
 }
 
-/** One line of CLIENT LIST. What is not measured here is 0, since libraries expect all fields. */
+/**
+ * Formats one line of CLIENT LIST. Fields that Pontoon does not measure are 0, because libraries
+ * expect all of them.
+ */
 function describe(client: Client, nowMs: number): string {
   const { id, remote, local, name, transaction, lastCommand, listening, principal, resp } = client;
   const fields: Record<string, string | number> = {
@@ -67,7 +71,7 @@ function describe(client: Client, nowMs: number): string {
   return Object.entries(fields).map(([field, value]) => `${field}=${value}`).join(" ");
 }
 
-/** Throws CommandError. */
+/** Returns the predicate for a TYPE filter. Throws `CommandError` for an unknown type. */
 function isOfType(type: string): (client: Client) => boolean {
   switch (type.toLowerCase()) {
     case "normal":
@@ -83,7 +87,10 @@ function isOfType(type: string): (client: Client) => boolean {
   }
 }
 
-/** Returns the connections that the caller may see: its token's own, if that is limited to prefixes. */
+/**
+ * Returns the connections that the caller may see. A principal that is limited to prefixes sees
+ * only its own.
+ */
 function visibleClients({ client: { principal }, door }: Call): Client[] {
   const all = [...door.clients()];
   if (principal?.prefixes === undefined) return all;
@@ -140,7 +147,7 @@ function isWanted(client: Client, filter: string, value: string): boolean {
 function kill(call: Call): Reply {
   const { client, words } = call;
   const cut = (one: Client) => {
-    // This client gets its answer first.
+    // The calling client receives its reply before it is disconnected.
     if (one === client) client.isLeaving = true;
     else one.line.cut();
   };

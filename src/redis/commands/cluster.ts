@@ -1,5 +1,5 @@
-// CLUSTER: which nodes lead which slots. Names leaders only: clients would read from other nodes that it names, and
-// write to them.
+// CLUSTER subcommands, which present the partition leaders as Redis Cluster masters. Followers are
+// not listed as replicas, because clients would send commands to them.
 
 import { allowedParts } from "../../auth/mod.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
@@ -11,7 +11,7 @@ import { MapReply, OK, type Reply, TextReply } from "../protocol/reply.ts";
 import { integerOf } from "./arguments.ts";
 import { type Call, type Command, CommandError } from "./command.ts";
 
-/** Redis' nodes speak to each other on the client port plus this; its clients only expect a number there. */
+/** Offset of Redis's cluster bus port. Pontoon has no such port, but clients expect the field. */
 const BUS_PORT_DISTANCE = 10_000;
 
 async function masters({ door }: Call): Promise<Master[]> {
@@ -123,7 +123,10 @@ function getKeys(call: Call): Promise<Reply> {
 }
 
 const BASE = { group: "cluster", flags: ["loading", "stale"], since: "3.0.0" } as const;
-/** Clients take the answer for the whole cluster: a node that has just started must not say that there is nothing. */
+/**
+ * Topology commands lack the `loading` flag, so they wait for the first cluster map. Clients would
+ * take an empty reply to describe the entire cluster.
+ */
 const OF_MAP = { ...BASE, flags: ["stale"] } as const;
 
 export const CLUSTER_COMMANDS: readonly Command[] = [

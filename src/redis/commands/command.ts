@@ -1,5 +1,6 @@
-// What one command is: its name, its arguments, and how it is carried out. A command never touches the store itself: it
-// says which operations it needs, and makes a reply of their results.
+// Types that define a Redis command: its metadata and its handler. Most handlers do not access the
+// store. They return the operations that they need and a function that builds the reply from the
+// results, so the same handler works in a pipeline, a transaction and a script.
 
 import type { Role } from "../../auth/mod.ts";
 import type {
@@ -18,7 +19,7 @@ import type { Draft } from "../execution/drafts.ts";
 import type { BlockingCall } from "../blocking/blocking_call.ts";
 import type { Structures } from "../structures/structures.ts";
 
-/** As `COMMAND` tells them; clients of a cluster route by `readonly`. */
+/** Command flags as reported by COMMAND. Cluster-aware clients use `readonly` for routing. */
 export type Flag =
   | "write"
   | "readonly"
@@ -53,41 +54,62 @@ export type Group =
   | "stream"
   | "pubsub";
 
-/** Where the keys stand among a request's words, as Redis says it: the command itself is word 0. */
+/**
+ * Positions of the keys among a request's arguments, in Redis's notation. The command name has
+ * index 0.
+ */
 export interface KeyPlaces {
   readonly first: number;
-  /** From the end if negative. */
+  /** Index of the last key; counted from the end if negative. */
   readonly last: number;
   readonly step: number;
 }
 
-/** What is asked of the store, and what to answer. */
+/** Store operations, with a function that builds the reply from their results. */
 export interface Work {
-  /** In order; each names a key. */
+  /** Operations in execution order. Each has a key. */
   readonly operations: readonly TxnOperation[];
-  /** `results` are those of the operations; `timeMs` is partition time, to tell how long a key has to live. */
+  /**
+   * Builds the reply from the operations' results. `timeMs` is partition time, for computing TTLs.
+   */
   reply(results: readonly TxnOperationResult[], timeMs: PartitionTimeMs): Reply;
-  /** The operations need not be done together: their keys may be of several partitions. */
+  /**
+   * Whether the operations need not be atomic, so that they can be split across batches and
+   * partitions.
+   */
   readonly divisible?: boolean;
-  /** ReadsThenWrites that keys must still have, 0 for none: else nothing is done, and the reply is NO_LIST. */
+  /**
+   * Revisions that keys must still have (0 for absent). Otherwise nothing is applied and the reply
+   * is `NO_LIST`.
+   */
   readonly requires?: ReadonlyMap<Key, number>;
-  /** What it does with structures: those with long values are no part of records. */
+  /**
+   * The collection read behind these operations. It is re-executed if a key holds a large
+   * collection, whose items are not part of its record.
+   */
   readonly edit?: Edit;
-  /** `reply` also takes the results of operations that failed. */
+  /** Whether `reply` also handles the results of failed operations. */
   readonly takesFailures?: boolean;
 }
 
-/** A record that a command decides from. */
+/** A record that a read-modify-write command has read. */
 export interface SourceRecord extends RecordView {
-  /** The expiry for a copy. It is relative if the same transaction has set a time to live. */
+  /** Expiry to give a copy. It is relative if the same transaction has set a TTL. */
   readonly expiry: Expiry;
 }
 
-/** What is decided from what keys hold: they are read first, and nothing is done if they have changed meanwhile. */
+/**
+ * A read-modify-write command. Its keys are read first, and its writes commit only if they are
+ * unchanged.
+ */
 export interface ReadThenWrite {
-  /** Of one partition. */
+  /** Keys to read. */
   readonly keys: readonly Key[];
-  /** `held` is what the keys hold, in their order, `listsOf` the items of a long value. May run several times, and throw a {@linkcode CommandError}. */
+  /**
+   * Computes the writes and the reply. `held` has the records of `keys`, in order, and `listsOf`
+   * returns the items of a large collection. May be called several times, and may throw {@linkcode
+   * CommandError}.
+   */
   decide(
     held: readonly (SourceRecord | undefined)[],
     timeMs: PartitionTimeMs,
@@ -95,98 +117,118 @@ export interface ReadThenWrite {
   ): Work;
 }
 
-/** What is done to the structures that keys hold, or read from them if the command is `readonly`. */
+/** A command that modifies collections, or only reads them if it is flagged `readonly`. */
 export interface Edit {
-  /** Of one partition. */
+  /** Keys that the command declares. */
   readonly keys: readonly Key[];
-  /** May run several times. May throw a {@linkcode CommandError}, before it has changed anything. */
+  /**
+   * Executes the command. May be called several times. May throw {@linkcode CommandError}, but only
+   * before changing anything.
+   */
   run(structures: Structures, timeMs: PartitionTimeMs): Reply;
 }
 
-/** A request on its way: its client, and the door that it came by. */
+/** One invocation of a command: the client, the shared context and the arguments. */
 export interface Call {
   readonly client: Client;
   readonly door: Door;
-  /** Of the command itself in lower case, then its arguments as they came. */
+  /** The lowercase command name, followed by the arguments as received. */
   readonly words: readonly string[];
-  /** The one that the client has selected; absent: the first. */
+  /** Selected database. Defaults to 0. */
   readonly database?: number;
 }
 
-/** How a command is carried out. All of them may throw a {@linkcode CommandError}. */
+/**
+ * A command's handler, whose kind selects the execution path. Every handler may throw {@linkcode
+ * CommandError}.
+ */
 export type Manner =
   | PlainManner
-  /** As what the client sent before decides. */
+  /** Chooses a handler from the connection's state, as EXEC does. */
   | { readonly choose: (call: Call) => PlainManner };
 
 export type PlainManner =
-  /** At once, from what the node and the connection know. */
+  /** Replies immediately from the state of the node and the connection. */
   | { readonly answer: (call: Call) => Reply }
-  /** By operations on keys, which go together with those of its neighbours in a pipeline. */
+  /**
+   * Returns store operations, which are batched with those of neighbouring commands in a pipeline.
+   */
   | { readonly work: (call: Call) => Work }
-  /** By operations that depend on what keys hold. */
+  /** Returns a read-modify-write of records. */
   | { readonly revise: (call: Call) => ReadThenWrite }
-  /** By looking at structures, or changing them. */
+  /** Returns a read or a modification of collections. */
   | { readonly edit: (call: Call) => Edit }
-  /** By other commands, together. */
+  /** Returns a speculative command that executes other commands atomically. */
   | { readonly draft: (call: Call) => Draft | Promise<Draft> }
-  /** In steps of its own: what came before it has been answered, what follows waits. */
+  /**
+   * Runs a multi-step command alone, after all earlier requests have their replies and before any
+   * later one starts.
+   */
   | { readonly steps: (call: Call) => Promise<Reply> | Reply };
 
 export type Command = Manner & {
-  /** In lower case. */
+  /** Lowercase name. */
   readonly name: string;
-  /** Words, the command's name among them; negative: the least number. */
+  /** Number of arguments, including the name. A negative value means at least that many. */
   readonly arity: number;
   readonly flags: readonly Flag[];
   readonly group: Group;
-  /** Version of Redis that had it first. */
+  /** Redis version that introduced the command. */
   readonly since: string;
   readonly summary: string;
-  /** Absent: it names none. */
+  /** Key positions. Omitted if the command has no keys, or if only `keysOf` can find them. */
   readonly keys?: KeyPlaces;
-  /** Its keys, where no places describe them. */
+  /** Extracts the keys if fixed positions cannot describe them. */
   readonly keysOf?: (words: readonly string[]) => readonly Key[];
-  /** What the named keys hold decides which others it needs. */
+  /** Whether the values of the declared keys determine further keys, as with SORT ... BY. */
   readonly findsKeys?: boolean;
-  /** The command that stands for this one where its arguments ask for another manner. */
+  /**
+   * Returns a replacement command if the arguments require another handler, as with SET ... GET.
+   */
   readonly variant?: (words: readonly string[]) => Command | undefined;
-  /** What is left to do once the command has taken effect: with its transaction, if it is part of one. */
+  /**
+   * Side effect that runs once the command, or the transaction that contains it, has taken effect.
+   */
   readonly after?: (call: Call) => void;
   /**
-   * How it is carried out outside of transactions and scripts: once all that the client sent before has taken effect. May
-   * throw a {@linkcode CommandError}.
+   * Handler to use outside transactions and scripts. It starts once the client's earlier commands
+   * have taken effect, and may throw {@linkcode CommandError}.
    */
   readonly alone?: (call: Call) => Promise<Reply>;
-  /** How it waits where it finds nothing. In a transaction it doesn't. */
+  /** Blocking form of the command. It is not used in transactions, which never block. */
   readonly blockingCall?: (call: Call) => BlockingCall;
-  /** Carried out also between MULTI and EXEC, instead of waiting. */
+  /** Whether the command executes immediately between MULTI and EXEC instead of being queued. */
   readonly immediate?: boolean;
-  /** The same for clients of another database, where it is more than other names for its keys. */
+  /** Returns the command for another database, if prefixing its keys is not sufficient. */
   readonly inDatabase?: (database: number) => Command;
-  /** The roles that it needs, if its flags do not imply them. */
+  /** Returns the required roles, if the flags do not imply them. */
   readonly roles?: (words: readonly string[]) => readonly Role[];
-  /** Whether a command that writes also tells what was there. */
+  /**
+   * Returns whether a write command also discloses stored data, and so requires the `read` role.
+   */
   readonly reveals?: (words: readonly string[]) => boolean;
 };
 
-/** Every command that the door knows. */
+/** Registry of all supported commands. */
 export interface CommandTable {
-  /** What a request asks for, its first word made the command's name. Throws {@linkcode CommandError}. */
+  /**
+   * Resolves a request and replaces its first argument with the command's name. Throws {@linkcode
+   * CommandError}.
+   */
   find(request: readonly string[]): Queued;
   all(): Iterable<Command>;
-  /** By lower-case name; `config|get` for a subcommand. */
+  /** Looks up a command by lowercase name, such as `config|get` for a subcommand. */
   named(name: string): Command | undefined;
-  /** Whether the name is nothing without a subcommand. */
+  /** Returns whether the command has subcommands. */
   isContainer(name: string): boolean;
 }
 
-/** A command that can't be carried out. The message is the reply, its code included. */
+/** Failure of one command. The message is the error reply, including its code. */
 export class CommandError extends Error {
   override name = "CommandError";
 }
 
-/** The keys that a request names. */
+/** Returns the keys among a request's arguments. */
 export function keysOf(command: Command, words: readonly string[]): readonly Key[] {
   if (command.keysOf !== undefined) return command.keysOf(words);
   if (command.keys === undefined) return [];

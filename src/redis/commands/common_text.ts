@@ -1,4 +1,4 @@
-// LCS: the longest text that two strings have in common, gaps allowed.
+// The LCS command: the longest common subsequence of two strings, by dynamic programming.
 
 import { syntaxError } from "../errors.ts";
 import { MapReply, type Reply } from "../protocol/reply.ts";
@@ -9,7 +9,9 @@ import { recordOf } from "./reading.ts";
 import { Cost, spend } from "../budget.ts";
 import { bytesFromLatin1 } from "../../base/bytes.ts";
 
-/** The size of the table: the product of the lengths. The shorter length fits 16 bits. */
+/**
+ * Maximum table size, which is the product of the lengths. The shorter length then fits in 16 bits.
+ */
 const CELLS_MAX = 16 * 1024 ** 2;
 
 interface MatchOptions {
@@ -36,7 +38,7 @@ function wishOf(options: readonly string[]): MatchOptions {
   return { wants: length ? "length" : matches ? "matches" : "text", lengthMin, withLengths };
 }
 
-/** Lengths of what the beginnings of `a` and `b` have in common, row by row. */
+/** Computes the table of LCS lengths for all prefixes of `a` and `b`, in row-major order. */
 function lengthsOf(a: string, b: string): Uint16Array {
   const width = b.length + 1;
   const codes = bytesFromLatin1(b);
@@ -57,13 +59,13 @@ function lengthsOf(a: string, b: string): Uint16Array {
   return lengths;
 }
 
-/** A piece that both have, by its ends: the last ones included. */
+/** A common substring, as inclusive index ranges in both strings. */
 interface Match {
   readonly a: readonly [number, number];
   readonly b: readonly [number, number];
 }
 
-/** From the end on. */
+/** Backtracks through the table and returns the matches, last first. */
 function matchesOf(a: string, b: string, lengths: Uint16Array): Match[] {
   const width = b.length + 1;
   const matches: Match[] = [];

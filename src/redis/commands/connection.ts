@@ -1,4 +1,4 @@
-// A connection's beginning and end: the client's name, which version of the protocol it speaks.
+// Connection commands: HELLO, AUTH, SELECT, PING, ECHO, RESET and QUIT.
 
 import { isProven, login } from "../admission.ts";
 import type { Client } from "../client.ts";
@@ -9,10 +9,13 @@ import { REDIS_VERSION } from "../version.ts";
 import { int64Of, integerOf } from "./arguments.ts";
 import { type Call, type Command, CommandError } from "./command.ts";
 
-/** A name goes into lists that are read by line and by space. */
+/**
+ * Valid client names. CLIENT LIST output is split on spaces and newlines, so names must contain
+ * neither.
+ */
 const NAME = /^[\x21-\x7e]*$/;
 
-/** Throws CommandError. */
+/** Returns a client name after validating it. Throws `CommandError`. */
 export function checkedName(name: string): string {
   if (NAME.test(name)) return name;
   throw new CommandError(
@@ -95,7 +98,7 @@ function quit(client: Client): Reply {
   return OK;
 }
 
-/** Undefined if there is no such database. */
+/** Parses a database number. Returns undefined if there is no such database. */
 export function databaseOf(text: string): number | undefined {
   const number = int64Of(text);
   return number === undefined || number < 0 || number >= DATABASES ? undefined : Number(number);
@@ -129,7 +132,7 @@ export const CONNECTION_COMMANDS: readonly Command[] = [
     summary: "PONG, or what was sent with it.",
     answer: ({ client, words }) => {
       if (words.length > 2) throw wrongArguments("ping");
-      // Clients of version 2 tell it from what they listen to by its form.
+      // A subscribed RESP2 client expects the reply in the shape of a Pub/Sub message.
       if (client.resp === 2 && client.subscriptionCount > 0) return ["pong", words[1] ?? ""];
       return words[1] ?? new Status("PONG");
     },

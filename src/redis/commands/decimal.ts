@@ -1,19 +1,19 @@
-// Numbers with a fraction, added exactly: 0.1 and 0.2 are 0.3. The sum is written as Redis writes it, with 17 places at
-// most.
+// Fixed-point decimal arithmetic for INCRBYFLOAT and HINCRBYFLOAT, so that 0.1 + 0.2 is 0.3. Sums
+// are formatted as in Redis, with at most 17 decimal places.
 
 import { withoutHexadecimal } from "./arguments.ts";
 
-/** `digits` x 10^-PLACES, or an infinity. */
+/** A value scaled by 10^`PLACES`, or an infinity. */
 export type Decimal = bigint | "infinite";
 
 const PLACES = 17;
-/** The magnitude that Redis' type of number reaches; beyond it a text is no number. */
+/** Largest decimal exponent of Redis's `long double`. Larger values are rejected. */
 const EXPONENT_MAX = 4932;
 const LENGTH_MAX = 5000;
 const NUMBER = /^([+-]?)(\d*)(?:\.(\d*))?(?:[eE]([+-]?\d{1,5}))?$/;
 const INFINITY = /^[+-]?inf(?:inity)?$/i;
 
-/** Undefined if the text is no number. */
+/** Parses a decimal number. Returns undefined if the string is not one. */
 export function decimalOf(text: string): Decimal | undefined {
   if (text.length > LENGTH_MAX) return undefined;
   if (INFINITY.test(text)) return "infinite";
@@ -33,7 +33,7 @@ export function decimalOf(text: string): Decimal | undefined {
   return sign === "-" ? -value : value;
 }
 
-/** The sum in digits; undefined if there is none. */
+/** Returns the formatted sum, or undefined if an operand is infinite. */
 export function decimalSum(a: Decimal, b: Decimal): string | undefined {
   if (a === "infinite" || b === "infinite") return undefined;
   const sum = a + b;

@@ -1,5 +1,6 @@
-// Times to live: how requests give them, and the commands that read and change them. Times are partition time, which
-// goes by the machines' clocks, so a client's Unix time is used as it is.
+// Expiry commands (EXPIRE, TTL, PERSIST and their variants) and the parsing of expiry options.
+// Deadlines are in partition time, which follows the nodes' wall clocks, so a client's Unix time is
+// used unchanged.
 
 import type { Expiry, Key, RecordView, TouchOperation } from "../../store/types.ts";
 import { syntaxError } from "../errors.ts";
@@ -22,8 +23,8 @@ function invalid(command: string): CommandError {
 }
 
 /**
- * When `text` in a unit is: milliseconds from now or, of EXAT and PXAT, since 1970. Throws CommandError for what is no
- * number, or no time that Redis can hold.
+ * Parses a time in milliseconds: relative for EX and PX, since the Unix epoch for EXAT and PXAT.
+ * Throws `CommandError` if it is not an integer or would overflow in Redis.
  */
 function timeOf(unit: ExpiryUnit, text: string, command: string, nowMs: number): bigint {
   let timeMs = bigIntegerOf(text);
@@ -39,7 +40,7 @@ function timeOf(unit: ExpiryUnit, text: string, command: string, nowMs: number):
 
 function expiryAt(unit: ExpiryUnit, timeMs: bigint): Expiry {
   if (unit.endsWith("AT")) {
-    // What is over by any clock may be said to be at 0: it is over by the partition's.
+    // A negative deadline is clamped to 0, which is also in the past.
     return {
       kind: "at",
       timeMs: timeMs < 0n ? 0 : Number(timeMs > TIME_MS_MAX ? TIME_MS_MAX : timeMs),
@@ -49,7 +50,10 @@ function expiryAt(unit: ExpiryUnit, timeMs: bigint): Expiry {
   return { kind: "after", ttlMs: Number(timeMs > TIME_MS_MAX ? TIME_MS_MAX : timeMs) };
 }
 
-/** The expiry of a value that is being written: a time that is not above 0 is a mistake. Throws CommandError. */
+/**
+ * Parses the expiry option of a write such as SET. Throws `CommandError` unless the time is
+ * positive.
+ */
 export function writtenExpiry(
   unit: ExpiryUnit,
   text: string,
@@ -61,8 +65,9 @@ export function writtenExpiry(
 }
 
 /**
- * What the options of a command say of the expiry: a unit and its time, or `bare`, which takes none. Given again, the
- * later one counts, as in Redis. `takes` returns whether it knows another option. Throws CommandError.
+ * Finds the expiry option among a command's options: a unit with its time, or the flag `bare`. If
+ * it is repeated, the last occurrence wins, as in Redis. `takes` returns whether it has consumed
+ * another option. Throws `CommandError`.
  */
 export function expiryOption<T extends string>(
   options: readonly string[],
@@ -81,7 +86,7 @@ export function expiryOption<T extends string>(
   return found;
 }
 
-/** What EXPIRE and its family may be asked to keep to. */
+/** Parses the NX, XX, GT and LT conditions of the EXPIRE commands. */
 function conditionsOf(options: readonly string[]): Pick<TouchOperation, "has" | "only"> {
   const given = new Set<string>();
   for (const option of options) {
@@ -121,7 +126,10 @@ function expire(unit: ExpiryUnit): (call: Call) => Work {
   };
 }
 
-/** What is left of a key's time, by `how`; -1 if it never expires, -2 if there is none. */
+/**
+ * Builds a handler that returns `how` applied to a key's deadline: -1 if it has none, -2 if the key
+ * is absent.
+ */
 function remaining(how: (expiresAtMs: number, nowMs: number) => number): (call: Call) => Work {
   const answer = (record: RecordView | undefined, nowMs: number): Reply => {
     if (record === undefined) return -2;

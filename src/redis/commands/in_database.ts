@@ -1,5 +1,5 @@
-// Commands of clients that have selected a database. They are carried out as ever, with the client's names for keys; where
-// they meet the cluster, the database's name stands before each.
+// Adapts commands to the selected database. Handlers see the client's key names, and a wrapper adds
+// the database's prefix wherever a key reaches the store.
 
 import type { Key, TxnOperation } from "../../store/types.ts";
 import type { Queued } from "../client.ts";
@@ -7,14 +7,17 @@ import { holdsKey, prefixOfDatabase } from "../databases.ts";
 import type { Structures } from "../structures/structures.ts";
 import { type Call, type Command, CommandError, type Edit, keysOf, type Work } from "./command.ts";
 
-/** By number and command. */
+/** Cache of wrapped commands, by database and command. */
 const made = new Map<number, WeakMap<Command, Command>>();
 
-/** A request as a client of the database means it. Throws CommandError if it names a key of another one. */
+/**
+ * Returns a request adapted to a database. Throws `CommandError` if a key belongs to another
+ * database.
+ */
 export function inDatabase(database: number, found: Queued): Queued {
   const { command, words } = found;
   if (database === 0) {
-    // Few texts begin so: only then it matters which of them are keys.
+    // Few arguments have the reserved prefix, so the keys are extracted only if one does.
     if (words.some((word) => !holdsKey(0, word))) checkNames(command, words);
     return found;
   }
@@ -98,7 +101,7 @@ function translated(command: Command, database: number): Command {
   return { ...shared, choose: (call) => command.choose(own(call)) };
 }
 
-/** The same structures under the client's names. */
+/** Wraps a collection accessor so that it maps the client's key names to store keys. */
 function structuresIn(structures: Structures, there: (key: Key) => Key): Structures {
   return {
     need: (keys) => structures.need(Array.from(keys, there)),

@@ -1,11 +1,12 @@
-// COMMAND: the table of commands, told to clients. Those of clusters route by it.
+// COMMAND and its subcommands, which describe the command table. Cluster-aware clients use them to
+// route requests.
 
 import { matcherOf } from "../patterns.ts";
 import { MapReply, type Reply, SetReply, Status } from "../protocol/reply.ts";
 import { type Call, type Command, CommandError, type CommandTable, keysOf } from "./command.ts";
 import { Cost, spend } from "../budget.ts";
 
-/** Names in Redis' access lists; null: there is none. */
+/** ACL category of each command group whose name differs from the group's; null if it has none. */
 const CATEGORY_NAMES: Partial<Record<Command["group"], string | null>> = {
   generic: "keyspace",
   server: null,
@@ -70,7 +71,10 @@ function describeCategories(table: CommandTable, name: string): Reply {
 /** The units of work of describing one command. */
 const DESCRIPTION_COST = 20 * Cost.key;
 
-/** How clients of clusters ask all nodes, and what they make of the answers. */
+/**
+ * Redis command tips: the nodes to which a cluster-aware client sends a command, and how it merges
+ * the replies.
+ */
 const POLICIES: Readonly<Record<string, readonly [request: string, response?: string]>> = {
   "config|set": ["all_nodes", "all_succeeded"],
   "script|exists": ["all_shards", "agg_logical_and"],
@@ -128,7 +132,10 @@ function keySpecsOf({ flags }: Command, first: number, last: number, step: numbe
   ]);
 }
 
-/** What COMMAND INFO says of a command, a subcommand counted from the container's name. */
+/**
+ * Builds the COMMAND INFO entry of a command. A subcommand's key positions count from the
+ * container's name.
+ */
 function described(table: CommandTable, command: Command): Reply {
   spend(DESCRIPTION_COST);
   const { name, arity, flags, keys } = command;
@@ -172,7 +179,7 @@ function describedContainer(table: CommandTable, name: string): Reply {
   ];
 }
 
-/** Names of the first words of requests. */
+/** Returns the names of all top-level commands. */
 function namesIn(table: CommandTable): string[] {
   return [...new Set(Array.from(table.all(), ({ name }) => name.split("|")[0]))];
 }

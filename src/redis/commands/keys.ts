@@ -1,4 +1,5 @@
-// What can be done with a key whatever it holds.
+// Commands that work on keys of any type: DEL, UNLINK, EXISTS, TOUCH, TYPE, RENAME, RENAMENX and
+// COPY.
 
 import { isLong } from "../../store/mod.ts";
 import type { Key, TxnOperation } from "../../store/types.ts";
@@ -32,7 +33,7 @@ function remove({ words }: Call): Work {
   };
 }
 
-/** How many of the keys exist, each as often as it is named. */
+/** Counts the keys that exist. A key that is named twice counts twice. */
 function count({ words }: Call): Work {
   return readMany(
     words.slice(1),
@@ -40,13 +41,13 @@ function count({ words }: Call): Work {
   );
 }
 
-/** Puts what a key holds under another, with its time to live. */
+/** Returns a put that stores a record's value and expiry under another key. */
 function putAgain(key: Key, { value, contentType, expiry }: SourceRecord): TxnOperation {
   const put = { kind: "put", key, value: commandValueOf(value), contentType } as const;
   return expiry.kind === "none" ? put : { ...put, expiry };
 }
 
-/** RENAME, and RENAMENX, which leaves a key that exists. */
+/** Builds the handler of RENAME, or of RENAMENX if `replaces` is false. */
 function rename(replaces: boolean): (call: Call) => ReadThenWrite {
   return ({ words: [, from, to] }) => ({
     keys: [from, to],
@@ -63,7 +64,7 @@ function rename(replaces: boolean): (call: Call) => ReadThenWrite {
   });
 }
 
-/** Source and destination, which may be in another database. */
+/** Returns the store keys of COPY's source and destination, which may be in different databases. */
 function copied([, from, to, ...options]: readonly string[], database: number): [Key, Key] {
   const at = options.findIndex((option) => option.toUpperCase() === "DB");
   const into = at < 0 ? database : databaseOf(options[at + 1] ?? "") ?? database;

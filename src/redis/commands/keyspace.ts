@@ -1,5 +1,5 @@
-// Commands on keys that they don't name: SCAN, KEYS, DBSIZE, RANDOMKEY, FLUSHDB. Each partition answers for itself, so what
-// they see together is not of one moment.
+// Commands on an entire database: SCAN, KEYS, DBSIZE, RANDOMKEY, FLUSHDB and FLUSHALL. Partitions
+// are read independently and page by page, so the results are not a consistent snapshot.
 
 import type { PartitionId } from "../../base/ids.ts";
 import { REDIS_REPLY_SIZE_BYTES_MAX, REDIS_SCAN_COUNT_MAX } from "../../base/limits.ts";
@@ -35,7 +35,7 @@ const ALL: PageQuery = {
   sizeBytesMax: PAGE_SIZE_BYTES,
 };
 
-/** Throws CommandError if the partition does not answer. */
+/** Reads one scan page. Throws `CommandError` if the read fails. */
 async function page(call: Call, partition: PartitionId, query: PageQuery): Promise<PageAnswer> {
   const { door, client } = call;
   const answer = await door.serviceFor(client).scanPage(
@@ -48,7 +48,10 @@ async function page(call: Call, partition: PartitionId, query: PageQuery): Promi
   return answer;
 }
 
-/** The client's name of a key, if it matches. */
+/**
+ * Returns a function that maps a record to the client's name for its key, or to undefined if it
+ * does not match.
+ */
 function visible(call: Call, pattern: string): (record: RecordView) => Key | undefined {
   const matches = matcherOf(pattern);
   const { database = 0 } = call;
@@ -113,7 +116,8 @@ async function scan(call: Call): Promise<Reply> {
   const nameOf = visible(call, pattern);
   const found: Key[] = [];
   const slices = new TimeSlices(door.clock);
-  // Where few keys match, more are looked at than were asked for: an answer costs more than they do.
+  // With a pattern, examine more keys than COUNT, because a round trip costs more than the extra
+  // keys.
   let left = pattern === "*" ? count : Math.max(count, LOOKED_AT_MIN);
   for (const partition of partitions) {
     if (partition < position.partition) continue;
@@ -137,7 +141,8 @@ async function scan(call: Call): Promise<Reply> {
           }
         }
         left -= Math.max(1, records.length);
-        // A page may end without a key, where what it looked at had expired.
+        // A page can be empty and still have a resume position, if all the keys that it examined
+        // have expired.
         if (resume !== undefined && left <= 0) {
           return [door.cursors.keep(client, { partition, after: resume }), found];
         }
@@ -161,7 +166,7 @@ async function* pagesOf(
   ranges: readonly KeyRange[],
   want: PageQuery["want"] = "keys",
 ): AsyncGenerator<PageAnswer> {
-  // The leader's own pages resolve without a turn of the event loop.
+  // On the leader, page reads resolve without yielding to the event loop, so yield explicitly.
   const slices = new TimeSlices(call.door.clock);
   for (const range of ranges) {
     let query: PageQuery | undefined = { ...ALL, ...range, want };
@@ -197,7 +202,7 @@ async function keys(call: Call): Promise<Reply> {
   return found;
 }
 
-/** A client that may use some keys only must not see others. */
+/** Throws `CommandError` unless the client may access every key that the command covers. */
 function checkWholeDatabase({ client: { principal }, database = 0, words }: Call): void {
   if (principal?.prefixes === undefined) return;
   if (database > 0 && words[0] !== "flushall" && allowsKey(principal, prefixOfDatabase(database))) {
@@ -221,7 +226,7 @@ async function dbsize(call: Call): Promise<Reply> {
   return counts.reduce((sum, count) => sum + count, 0);
 }
 
-/** A text somewhere between two others. */
+/** Returns a random string that sorts roughly between `low` and `high`. */
 function between(low: string, high: string, random: () => number): string {
   let at = 0;
   while (at < low.length && low[at] === high[at]) at++;
@@ -232,7 +237,7 @@ function between(low: string, high: string, random: () => number): string {
   return high.slice(0, at) + next + byte() + byte();
 }
 
-/** The neighbour of a random place: every key has a chance, not all the same. */
+/** Returns the key next to a random position in the range. The distribution is not uniform. */
 async function randomIn(
   call: Call,
   partition: PartitionId,
@@ -261,7 +266,7 @@ async function randomkey(call: Call): Promise<Reply> {
   return null;
 }
 
-/** FLUSHDB, and FLUSHALL, which clears all databases. */
+/** Handles FLUSHDB, and FLUSHALL, which deletes the keys of all databases. */
 async function flush(call: Call): Promise<Reply> {
   const { door, client, words } = call;
   const option = words[1]?.toUpperCase();

@@ -1,4 +1,4 @@
-// Numbers that strings stand for.
+// Counter commands on string values: INCR, DECR, INCRBY, DECRBY and INCRBYFLOAT.
 
 import { NOT_FLOAT } from "../errors.ts";
 import { TEXT_TYPE } from "../../base/content_type.ts";

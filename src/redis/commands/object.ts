@@ -1,4 +1,5 @@
-// OBJECT: how a value would be kept by Redis. Programs ask for it to look at keys, not to go by it.
+// OBJECT and MEMORY USAGE. The OBJECT subcommands emulate Redis's replies for inspection tools, and
+// do not describe how Pontoon stores the value.
 
 import { isLong } from "../../store/mod.ts";
 import type { RecordView } from "../../store/types.ts";
@@ -12,7 +13,7 @@ import { int64Of, integerFrom } from "./arguments.ts";
 import { type Command, CommandError } from "./command.ts";
 import { readOne } from "./reading.ts";
 
-/** Longer strings have a place of their own in Redis. */
+/** Maximum length of a string that Redis stores with the `embstr` encoding. */
 const EMBEDDED_LENGTH_MAX = 44;
 function encodingOf({ encodings }: Door, record: RecordView | undefined): Reply {
   const kind = record && kindOf(record.contentType);

@@ -1,4 +1,5 @@
-// Publish and subscribe. A subscription is confirmed as what it brings is delivered: by lines that belong to no request.
+// Pub/Sub commands. Subscription confirmations are sent as push messages, like the published
+// messages, and not as ordinary replies.
 
 import { allowsKey } from "../../auth/mod.ts";
 import { maySubscribe, ownsName } from "../push/channel_access.ts";
@@ -20,7 +21,10 @@ function checkPublisher({ principal }: Client, channel: string): void {
   }
 }
 
-/** As Redis counts: shards apart from the others. */
+/**
+ * Returns the subscription count for a confirmation. As in Redis, shard channels are counted
+ * separately.
+ */
 function countFor(client: Client, how: Listening): number {
   return how === "shard" ? client.listening.shard.size : client.subscriptionCount;
 }
@@ -55,7 +59,10 @@ function unsubscribing(how: Listening): (call: Call) => Promise<Reply> {
   };
 }
 
-/** In transactions and scripts, which can't wait for the other nodes, their part of the count is the last known one. */
+/**
+ * Builds the handlers of PUBLISH or SPUBLISH. Transactions and scripts cannot wait for other nodes,
+ * so there the reply uses the last known count of remote subscribers.
+ */
 function publishing(
   isShard: boolean,
 ): Pick<Command, "after" | "alone"> & { answer(call: Call): Reply } {

@@ -1,4 +1,4 @@
-// The common shape of commands that read: some keys, and a reply made of what they hold.
+// Helpers for read-only commands, which read some keys and build a reply from their records.
 
 import { assert } from "../../base/assert.ts";
 import type { Key, PartitionTimeMs, RecordView, TxnOperationResult } from "../../store/types.ts";
@@ -10,7 +10,10 @@ import { CommandError, type Edit, type Work } from "./command.ts";
 const VALUE_LOST = "UNKNOWN The value that this command read was lost in a failover; " +
   "the commands around it were carried out";
 
-/** Returns the record that a `get` read. Throws CommandError if a replay omitted it for good. */
+/**
+ * Returns the record that a `get` read. Throws `CommandError` if a replayed result omitted it and
+ * it could not be restored.
+ */
 export function recordOf(result: TxnOperationResult): RecordView | undefined {
   if (result.kind !== "get") return undefined;
   if (result.omitted) throw new CommandError(VALUE_LOST);
@@ -27,7 +30,7 @@ export function readOne(
   };
 }
 
-/** The keys may be of several partitions: each is read for itself. */
+/** Builds a divisible read of keys that may span partitions. The read as a whole is not atomic. */
 export function readMany(
   keys: readonly Key[],
   answer: (records: readonly (RecordView | undefined)[]) => Reply,
@@ -39,7 +42,10 @@ export function readMany(
   };
 }
 
-/** An edit that changes nothing. */
+/**
+ * Converts a read-only collection command to plain reads, so that it can be batched with other
+ * reads.
+ */
 export function lookAt(edit: Edit, kept: KeptStructures): Work {
   const { keys, run } = edit;
   const unchangeable = (): never => assert(false, "a command that reads changes nothing") as never;

@@ -1,9 +1,9 @@
-// SENTINEL: the discovery commands of Redis Sentinel, by which an ordinary client can be given all
-// nodes and survive the loss of one.
+// Redis Sentinel discovery commands, which let a client without cluster support be configured with
+// all nodes and survive the loss of one.
 //
 // Every node serves every key, so there is no failover to announce. Each node acts as a sentinel
-// that names its own plain port as the master. A client that loses its connection asks the next
-// sentinel on its list, and so reaches a node that is alive.
+// that names its own standalone port as the master. A client that loses its connection queries the
+// next sentinel on its list, and so reaches a live node.
 
 import type { NodeId } from "../../base/ids.ts";
 import { clusterIdOf, parseAddress } from "../directory.ts";
@@ -76,7 +76,10 @@ function masterAddress(call: Call): Reply {
   return [host, String(port)];
 }
 
-/** Lists the other nodes by their cluster ports, which nodes report and which answer SENTINEL too. */
+/**
+ * Lists the other nodes by their cluster-mode ports, which appear in node reports and also serve
+ * SENTINEL.
+ */
 async function otherSentinels({ door }: Call): Promise<Reply> {
   await door.directory.refresh();
   const { nodeId } = door.service.cluster();

@@ -1,4 +1,5 @@
-// What the node says of itself: INFO, CONFIG GET, TIME, ROLE, WAIT.
+// Server commands: INFO, CONFIG, TIME, ROLE and WAIT, and compatibility stubs such as SAVE and
+// SHUTDOWN.
 
 import { allowsKey } from "../../auth/mod.ts";
 import { REDIS_CLIENTS_MAX } from "../../base/limits.ts";
@@ -15,7 +16,7 @@ import { type Call, type Command, CommandError } from "./command.ts";
 
 type Fields = Readonly<Record<string, string | number>>;
 
-/** A size for people, as Redis writes it. */
+/** Formats a size like the `_human` fields of Redis's INFO. */
 function humanSize(bytes: number): string {
   const units = ["B", "K", "M", "G", "T"];
   let unit = 0;
@@ -73,7 +74,7 @@ function statsFields({ channels, clock, tally, tracking }: Door): Fields {
   };
 }
 
-/** INFO's sections by their names, in the order in which Redis has them. */
+/** INFO sections by name, in Redis's order. */
 const SECTIONS: Readonly<Record<string, (door: Door, client: Client) => Fields>> = {
   Server: ({ clock, service, startedMs, port }) => ({
     redis_version: REDIS_VERSION,
@@ -109,7 +110,7 @@ const SECTIONS: Readonly<Record<string, (door: Door, client: Client) => Fields>>
   }),
   Stats: statsFields,
   Replication: () => ({ role: "master", connected_slaves: 0, master_repl_offset: 0 }),
-  // The node's: system and user time are not told apart.
+  // The platform reports only the total CPU time, which is shown as user time.
   CPU: ({ service }) => ({
     used_cpu_sys: "0.000000",
     used_cpu_user: (service.figures().cpuSeconds ?? 0).toFixed(6),
@@ -134,7 +135,10 @@ function info({ client, door, words }: Call): Reply {
   return new TextReply(parts.join("\r\n"));
 }
 
-/** What programs ask for to learn how a server behaves. */
+/**
+ * Returns the settings that CONFIG GET exposes. Client libraries read them to detect server
+ * behaviour.
+ */
 function settingsOf({ encodings, notifications, port, service }: Door): Fields {
   return {
     ...encodings.settings(),
@@ -162,7 +166,10 @@ function configGet({ door, words }: Call): Reply {
   );
 }
 
-/** Accepts a setting that already has the value. Throws CommandError for most others: settings are the node's flags. */
+/**
+ * Handles CONFIG SET. Only notification flags and encoding thresholds can change. Any other setting
+ * is accepted only with its current value, because it comes from the node's flags.
+ */
 function configSet({ door, words }: Call): Reply {
   const settings = settingsOf(door);
   if (words.length % 2 === 0) throw wrongArguments("config|set");
@@ -198,7 +205,10 @@ function time({ door }: Call): Reply {
   return [String(Math.floor(micros / 1_000_000)), String(micros % 1_000_000)];
 }
 
-/** Each write was on a majority's disks before it was answered: there is nothing to wait for. */
+/**
+ * Handles WAIT without blocking, because a write is durable on a majority before it is
+ * acknowledged.
+ */
 function wait({ door, words }: Call): Reply {
   integerOf(words[1]);
   if (integerOf(words[2]) < 0) throw new CommandError("ERR timeout is negative");

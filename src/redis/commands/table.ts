@@ -1,4 +1,5 @@
-// Every command that the door knows, found by name. What is not here is answered as Redis answers what it does not know.
+// The command table: looks up a request's command and checks its arity and size. Unknown commands
+// get the same errors as in Redis.
 
 import { wrongArguments } from "../errors.ts";
 import { BIT_FIELD_COMMANDS } from "./bit_fields.ts";
@@ -26,10 +27,10 @@ import { TRACKING_COMMANDS } from "./tracking.ts";
 import { TRANSACTION_COMMANDS } from "./transactions.ts";
 import { REDIS_KEYS_SIZE_BYTES_MAX, REDIS_WORDS_MAX, TXN_COMPARES_MAX } from "../../base/limits.ts";
 
-/** How much of an unknown command's arguments its error repeats. */
+/** Maximum number of characters of an unknown command or its arguments that the error echoes. */
 const SHOWN_LENGTH_MAX = 128;
 
-/** By name; `config|get` is the subcommand GET of CONFIG. */
+/** Commands by lowercase name. `config|get` is the GET subcommand of CONFIG. */
 const COMMANDS: ReadonlyMap<string, Command> = new Map(
   [
     ...CONNECTION_COMMANDS,
@@ -55,12 +56,14 @@ const COMMANDS: ReadonlyMap<string, Command> = new Map(
   ].map((command) => [command.name, command]),
 );
 
-/** Those that are nothing without a subcommand. */
+/** Names of the commands that require a subcommand. */
 const CONTAINERS: ReadonlySet<string> = new Set(
   [...COMMANDS.keys()].filter((name) => name.includes("|")).map((name) => name.split("|")[0]),
 );
 
-/** By name as clients write it, so that most need no change of case. */
+/**
+ * Top-level commands by lowercase and uppercase name, so that most lookups need no case conversion.
+ */
 const AS_WRITTEN = new Map(
   [...COMMANDS].filter(([name]) => !CONTAINERS.has(name) && !name.includes("|"))
     .flatMap(([name, command]) => [[name, command], [name.toUpperCase(), command]] as const),
@@ -70,7 +73,7 @@ function hasArity({ arity }: Command, count: number): boolean {
   return arity < 0 ? count >= -arity : count === arity;
 }
 
-/** The command that a request asks for. Throws CommandError. */
+/** Looks up and validates the command of a request. Throws `CommandError`. */
 function find(request: readonly string[]): Queued {
   let command = AS_WRITTEN.get(request[0]);
   let words = request;
@@ -105,7 +108,8 @@ function checkRequestSize(command: Command, words: readonly string[]): void {
   if (sumLengths(keys) > REDIS_KEYS_SIZE_BYTES_MAX) {
     throw exceeds(`${REDIS_KEYS_SIZE_BYTES_MAX} bytes of keys`);
   }
-  // MGET, DEL and the like are divided into portions. A script's keys are counted as it reads them.
+  // MGET, DEL and similar commands are split into batches. A script's keys are counted as it reads
+  // them.
   const isAtomic = !("work" in command) && command.group !== "scripting";
   if (isAtomic && keys.length > TXN_COMPARES_MAX) throw exceeds(`${TXN_COMPARES_MAX} keys`);
 }
@@ -116,7 +120,9 @@ function sumLengths(texts: readonly string[]): number {
   return sum;
 }
 
-/** HELP, which every command with subcommands has. */
+/**
+ * Builds the HELP subcommand of a container command. Returns undefined for any other subcommand.
+ */
 function helpFor(container: string, asked: string): Command | undefined {
   if (asked.toLowerCase() !== "help") return undefined;
   const own = [...COMMANDS.values()].filter(({ name }) => name.startsWith(`${container}|`));

@@ -1,4 +1,4 @@
-// CLIENT TRACKING and its kin: what a client that keeps a cache of its own wants to be told of.
+// Commands for client-side caching: CLIENT TRACKING, CACHING, TRACKINGINFO and GETREDIR.
 
 import { allowsKey } from "../../auth/mod.ts";
 import type { Client } from "../client.ts";
@@ -13,7 +13,7 @@ import { REDIS_TRACKED_PREFIXES_MAX } from "../../base/limits.ts";
 const OTHER_MODE = "before disabling tracking for this client, and then re-enabling it with a " +
   "different mode.";
 
-/** The options of CLIENT TRACKING as they were given. */
+/** Options of one CLIENT TRACKING request, before they are merged with those in effect. */
 interface GivenOptions {
   readonly redirect: number | undefined;
   readonly isBroadcast: boolean;
@@ -22,7 +22,7 @@ interface GivenOptions {
   readonly modes: ReadonlySet<"optin" | "optout">;
 }
 
-/** Throws CommandError. */
+/** Parses the options of CLIENT TRACKING. Throws `CommandError`. */
 function parseOptions({ client, door, words }: Call): GivenOptions {
   let redirect: number | undefined;
   let isBroadcast = false;
@@ -82,7 +82,10 @@ function combineOptions(
   return { redirect, prefixes: all, counts: "all", noLoop };
 }
 
-/** Throws CommandError. */
+/**
+ * Adds a BCAST prefix. Throws `CommandError` if it overlaps another, exceeds the limit or is
+ * forbidden.
+ */
 function addPrefix(
   { principal, database }: Client,
   prefixes: string[],
@@ -141,7 +144,10 @@ function caching({ client: { tracked }, words }: Call): Reply {
   return OK;
 }
 
-/** -1: there is no tracking; 0: it is told itself. */
+/**
+ * Returns the ID of the client that receives the invalidations: 0 without a redirect, -1 without
+ * tracking.
+ */
 export function redirectOf({ tracked }: Client): number {
   return tracked === undefined ? -1 : tracked.wish.redirect ?? 0;
 }

@@ -1,4 +1,5 @@
-// MULTI, EXEC and WATCH. What EXEC carries out is one transaction of the store; a command that fails in it fails alone.
+// The transaction commands MULTI, EXEC, DISCARD, WATCH and UNWATCH. As in Redis, a command that
+// fails during EXEC does not roll back the others. Execution is in `execution/transaction.ts`.
 
 import { REDIS_QUEUED_MAX, REDIS_QUEUED_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import type { Client, Queued, Transaction } from "../client.ts";
@@ -8,7 +9,9 @@ import { executionOf, sightsOf } from "../execution/transaction.ts";
 import { type Call, type Command, CommandError, type PlainManner } from "./command.ts";
 import { databaseOf } from "./connection.ts";
 
-/** The least size that a queued word counts as: short words take memory and time, too. */
+/**
+ * Minimum size charged for a queued argument, because short arguments also cost memory and time.
+ */
 const WORD_SIZE_BYTES_MIN = 16;
 
 function multi({ client }: Call): Reply {
@@ -45,7 +48,10 @@ function exec(call: Call): PlainManner {
   return executionOf(call, transaction.queued, watched);
 }
 
-/** What a request that is refused does to the client's transaction. Returns what to answer. */
+/**
+ * Marks the client's open transaction as aborted after a request was rejected, and discards it if
+ * that request was EXEC. Returns the error text for the reply.
+ */
 export function spoil(client: Client, name: string, message: string): string {
   if (client.transaction !== undefined) client.transaction.isBroken = true;
   if (name.toLowerCase() !== "exec") return message;
@@ -61,7 +67,8 @@ async function watch(call: Call): Promise<Reply> {
   }
   const keys = words.slice(1).map((key) => prefixOfDatabase(client.database) + key)
     .filter((key) => !client.watched.has(key));
-  // What this connection saw first counts: a second WATCH forgives nothing.
+  // Keys that are already watched were filtered out: a second WATCH must not hide a change since
+  // the first.
   try {
     for (const [key, sight] of await sightsOf(call, keys)) client.watched.set(key, sight);
   } catch (error) {
@@ -71,7 +78,7 @@ async function watch(call: Call): Promise<Reply> {
   return OK;
 }
 
-/** Takes a request into the client's transaction. Throws CommandError if there is no room. */
+/** Queues a request for EXEC. Throws `CommandError` if the transaction would exceed its limits. */
 export function queue(transaction: Transaction, request: Queued): void {
   const { command, words } = request;
   transaction.sizeBytes += words.reduce(

@@ -1,4 +1,4 @@
-// What is asked of partitions as operations of the store, and what their answers say.
+// Result types and helpers for store operations that the Redis frontend submits to partitions.
 
 import type { LogIndex } from "../../base/ids.ts";
 import type { Failure, ForwardMode, NodeService, RequestOptions } from "../../node/service.ts";
@@ -12,18 +12,18 @@ import type {
   TxnOperationResult,
 } from "../../store/types.ts";
 
-/** The outcome of operations that were asked for together. */
+/** Result of operations that were submitted together. */
 export type KeyspaceAnswer = Done | Failure;
 
 export interface Done {
   readonly ok: true;
-  /** False: a comparison did not hold, and nothing was done. */
+  /** False if a comparison failed, in which case nothing was applied. */
   readonly succeeded: boolean;
-  /** One for each operation, in order. */
+  /** One result per operation, in order. */
   readonly results: readonly TxnOperationResult[];
-  /** Where the partition's log had it. */
+  /** Log index at which the operations were applied or read. */
   readonly appliedIndex: LogIndex;
-  /** Partition time. */
+  /** Partition time of the result. */
   readonly timeMs: PartitionTimeMs;
 }
 
@@ -31,18 +31,24 @@ export interface KeyspaceOptions {
   readonly service: NodeService;
   readonly clock: Clock;
   readonly random: Random;
-  /** Whether the node may ask others; if not, what it does not lead is `not-leader`. */
+  /**
+   * Whether requests may be forwarded. If not, partitions led by other nodes fail with
+   * `not-leader`.
+   */
   readonly forward: ForwardMode;
   readonly timeoutMs: number;
 }
 
-/** Between two attempts while leaders change. */
+/** Delay between retries during a leader change. */
 const AGAIN_MS = 10;
 
-/** Refusals that are due to the operation itself, not to the cluster's state. */
+/** Failure codes that are caused by the request itself, not by the state of the cluster. */
 const OWN_FAULTS: ReadonlySet<string> = new Set(["feature-level", "conflict", "read-too-large"]);
 
-/** Whether the other submissions may succeed though this one failed. */
+/**
+ * Returns whether a request caused the failure, so that the rest of its batch may succeed without
+ * it.
+ */
 export function isOwnFault({ outcome, code }: Failure): boolean {
   return outcome === "none" && OWN_FAULTS.has(code);
 }
@@ -51,7 +57,7 @@ export function isRead(operation: TxnOperation): boolean {
   return operation.kind === "get";
 }
 
-/** Whether an operation that was carried out has changed its key. */
+/** Returns whether an executed operation changed its key. */
 export function hasEffect(result: TxnOperationResult): boolean {
   switch (result.kind) {
     case "get":
@@ -67,20 +73,20 @@ export function hasEffect(result: TxnOperationResult): boolean {
   }
 }
 
-/** Bytes that an operation brings into the log. */
+/** Returns the size of an operation's payload in the log, excluding its key. */
 export function sizeBytesOf(operation: TxnOperation): number {
   if ("value" in operation) return commandValueLength(operation.value);
   if ("edits" in operation) return operation.edits.length;
   return "bytes" in operation ? operation.bytes.length : 0;
 }
 
-/** Whether operations concern one of the keys. */
+/** Returns whether the operations access any of the keys. */
 export function touches(operations: readonly TxnOperation[], keys: readonly Key[]): boolean {
   return touchedBy({ kind: "txn", compares: [], then: operations, else: [] })
     .some(({ start }) => keys.includes(start));
 }
 
-/** What a transaction's answer says of its operations. */
+/** Converts the store's result of a transaction to a `KeyspaceAnswer`. */
 export function doneOf(
   result: CommandResult,
   appliedIndex: LogIndex,
@@ -116,7 +122,10 @@ export function doneOf(
   }
 }
 
-/** Asks again while leaders change: what went with an old one was not done, and may be now. */
+/**
+ * Retries a request until the timeout while it fails with `unavailable`. That is safe because a
+ * proposal lost in a leader change was not applied.
+ */
 export async function persist<Answer extends { readonly ok: true }>(
   { clock, forward }: KeyspaceOptions,
   timeoutMs: number,

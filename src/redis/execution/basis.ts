@@ -1,39 +1,51 @@
-// The records that commands are tried on, and which of them were looked at: what the commands come to holds as long as
-// none of these changes (RULES 47).
+// Read set of a speculative execution. It supplies records and remembers the revision of every key
+// read. The result of the execution is valid as long as none of these keys changes (invariant:
+// validated-read-set).
 
 import type { LogIndex } from "../../base/ids.ts";
 import type { AppliedState } from "../../node/service.ts";
 import { type Lists, storedLength } from "../../store/mod.ts";
 import type { Key, PartitionTimeMs, RecordView, SeenKeys, TxnCompare } from "../../store/types.ts";
 
-/** Keys have not been read yet: the try has to begin anew with their records. */
+/**
+ * Thrown when a command needs records that were not fetched. The execution must restart with them.
+ */
 export class Unread extends Error {
-  /** One at least. */
+  /** `keys` is never empty. */
   constructor(readonly keys: readonly Key[]) {
     super("records are missing");
   }
 }
 
-/** Where records come from. */
+/** Source of records: the local replica, or the result of a read from the leader. */
 interface Source {
   has(key: Key): boolean;
   get(key: Key): RecordView | undefined;
-  /** Whether the records are read results, which show a long value as a document if it fits one. */
+  /**
+   * Whether the records are read results, which present a large collection as JSON if it is small
+   * enough.
+   */
   readonly showsDocuments?: boolean;
-  /** Items of a long value, if they are here. */
+  /** Returns the items of a large collection, if this node has them. */
   lists?(key: Key): Lists | undefined;
-  /** Whether a transaction over several partitions may be changing the key. */
+  /** Returns whether a prepared cross-partition transaction may be changing the key. */
   isLocked?(key: Key): boolean;
 }
 
 export class Basis {
-  /** Partition time. */
+  /** Partition time at which the commands execute. */
   readonly timeMs: PartitionTimeMs;
-  /** Where the partition stood. */
+  /** Applied index of the state that the records come from. */
   readonly appliedIndex: LogIndex;
-  /** Whether the leader was asked for the records after the commands had come (RULES 66). */
+  /**
+   * Whether the leader confirmed this state after the commands arrived. If not, a read-only result
+   * must be validated before it is returned (invariant: validated-read-only-reply).
+   */
   readonly isSure: boolean;
-  /** Keys that were looked at without their records, and taken for absent: the try has to begin anew. */
+  /**
+   * Keys that were not fetched and were assumed absent. If there are any, the execution must
+   * restart.
+   */
   readonly guessed = new Set<Key>();
   readonly #guesses: boolean;
   readonly #source: Source;
@@ -43,7 +55,10 @@ export class Basis {
   #isAhead = false;
   #withoutItems: RecordView | undefined;
 
-  /** `guesses`: a try goes on without the records that it lacks, to learn of as many as it can. */
+  /**
+   * With `guesses`, execution continues past missing records, to discover many needed keys in one
+   * round.
+   */
   constructor(
     source: Source,
     at: Pick<AppliedState, "appliedIndex" | "timeMs">,
@@ -57,12 +72,12 @@ export class Basis {
     this.isSure = isSure;
   }
 
-  /** No records at all. */
+  /** Returns an instance without records, in which every read throws `Unread`. */
   static empty(): Basis {
     return new Basis(new Map(), { appliedIndex: 0, timeMs: 0 }, true);
   }
 
-  /** Keys that were looked at and are locked for reading. */
+  /** Keys in the read set that a prepared transaction may be changing. */
   get locked(): Key[] {
     const { isLocked } = this.#source;
     return isLocked === undefined ? [] : this.#seen.keys().filter((key) => isLocked(key)).toArray();
@@ -74,45 +89,49 @@ export class Basis {
     return lists;
   }
 
-  /** Whether a record that holds a document may be stored as a long value. */
+  /** Whether a record that appears as JSON may be stored as a large collection. */
   get mayHideLongValues(): boolean {
     return this.#source.showsDocuments === true;
   }
 
-  /** The first long value whose items were needed and are not on this node. */
+  /** First large collection whose items were needed but are not on this node. */
   get withoutItems(): RecordView | undefined {
     return this.#withoutItems;
   }
 
-  /** The comparisons that must hold besides the revisions. No retry can make them true. */
+  /** Comparisons that must hold in addition to the revisions. A retry cannot make them true. */
   get demands(): readonly TxnCompare[] {
     return this.#demands;
   }
 
-  /** Of the values that were looked at. */
+  /** Total size of the values read. */
   get sizeBytes(): number {
     return this.#sizeBytes;
   }
 
-  /** How many keys were looked at. */
+  /** Number of keys read. */
   get size(): number {
     return this.#seen.size;
   }
 
   /**
-   * Whether only an entry can tell if it holds: a key is over by partition time though the state, which only entries
-   * move, still has it; or the history has to be asked.
+   * Whether validation needs a log entry even without writes. That is so if a key has expired by
+   * partition time but the applied state still contains it, or if a demand must be checked against
+   * the watch history.
    */
   get isAhead(): boolean {
     return this.#isAhead || this.#demands.length > 0;
   }
 
-  /** What has to hold besides. */
+  /** Adds comparisons that must hold at commit. */
   demand(compares: readonly TxnCompare[]): void {
     this.#demands.push(...compares);
   }
 
-  /** Throws {@linkcode Unread}. */
+  /**
+   * Reads a key and adds it to the read set. Expired records read as absent. Throws {@linkcode
+   * Unread}.
+   */
   get(key: Key): RecordView | undefined {
     let record = this.#seen.get(key);
     if (record !== undefined || this.#seen.has(key)) return record;
@@ -127,14 +146,14 @@ export class Basis {
     return record;
   }
 
-  /** Throws {@linkcode Unread} with those of the keys that are not here. */
+  /** Throws {@linkcode Unread} with the keys that were not fetched, or adds them to `guessed`. */
   need(keys: Iterable<Key>): void {
     const missing = [...new Set(keys)].filter((key) => !this.#source.has(key));
     if (missing.length > 0 && !this.#guesses) throw new Unread(missing);
     for (const key of missing) this.guessed.add(key);
   }
 
-  /** The keys that were looked at. */
+  /** Returns the keys read, with their revisions. */
   seen(): SeenKeys {
     const keys = Array.from(
       this.#seen,
@@ -143,14 +162,14 @@ export class Basis {
     return { appliedIndex: this.appliedIndex, keys };
   }
 
-  /** Hold while these keys are the same, and what was demanded besides. */
+  /** Returns the commit conditions: the read set is unchanged and all demands hold. */
   compares(): TxnCompare[] {
     const seen = this.seen().keys.map(({ key, revision }) => [key, revision] as const);
     return [...unchanged(seen), ...this.#demands];
   }
 }
 
-/** Holds if the keys still have these revisions; 0: they don't exist. */
+/** Builds comparisons that hold if the keys still have these revisions. Revision 0 means absent. */
 export function unchanged(revisions: Iterable<readonly [Key, number]>): TxnCompare[] {
   return Array.from(
     revisions,

@@ -1,4 +1,6 @@
-// Commands as they are tried: what each does to the records that its keys hold.
+// Speculative commands (`Draft`), the unit of optimistic execution. A draft is a function of the
+// records that it reads, and can be re-executed after a conflict. See `read_then_write.ts` for the
+// protocol.
 
 import type { Key } from "../../store/types.ts";
 import { Basis, Unread } from "./basis.ts";
@@ -9,32 +11,40 @@ import type { Pacer } from "../scripts/pacer.ts";
 import { DryRun, Impossible } from "./dry_run.ts";
 import { checkReplySize, OverBudget, withBudget } from "../budget.ts";
 
-/** What another node is told of a draft, to carry it out in this one's place (errands.ts). */
+/** The data needed to forward a command to another node. See `errands.ts`. */
 export interface Errand {
   readonly call: Call;
-  /** What EXEC carries out, and the keys that must not have changed. */
+  /** For EXEC, the queued commands. `watched` has the keys that must not have changed. */
   readonly queued?: readonly Queued[];
   readonly watched?: ReadonlyMap<Key, Sight>;
-  /** Told of the words that mean the same later, if they are others by then. */
+  /**
+   * Receives the arguments that a blocking command must use when it retries, such as XREAD with `$`
+   * resolved.
+   */
   noteWords?(words: readonly string[]): void;
 }
 
-/** One command, or several that are done in one step. */
+/** One command, or several that execute atomically. */
 export interface Draft {
-  /** The keys that it is known to depend on; it may ask for others. */
+  /** Keys known in advance. Execution may access others. */
   readonly keys: readonly Key[];
-  /** For when it needs items of a long value that this node hasn't. */
+  /**
+   * Forwardable form, used if the command needs a large collection that this node does not have.
+   */
   readonly errand?: Errand;
-  /** May run several times, on other records each time. */
+  /** Executes the command speculatively. May be called several times, on different records. */
   tryOut(dryRun: DryRun): Reply;
 }
 
-/** A command that only looks at structures: what it reads goes with other reads. */
+/**
+ * Returns whether a command is read-only and names all its keys, so that it can be batched with
+ * plain reads.
+ */
 export function isReading({ flags, findsKeys }: Command): boolean {
   return flags.includes("readonly") && findsKeys !== true;
 }
 
-/** A command that depends on what keys hold. */
+/** A command whose effect depends on the current values of its keys. */
 export type Drafting = Extract<
   Command,
   { revise: unknown } | { edit: unknown } | { draft: unknown }
@@ -44,7 +54,7 @@ export function draftOfEdit(edit: Edit): Draft {
   return { keys: edit.keys, tryOut: (dryRun) => dryRun.edit(edit) };
 }
 
-/** For operations that are done together, each of which names a key. */
+/** Wraps store operations, each of which must name a key, as an atomic speculative command. */
 export function draftOfWork(work: Work): Draft {
   const { operations, requires } = work;
   return {
@@ -56,7 +66,7 @@ export function draftOfWork(work: Work): Draft {
   };
 }
 
-/** What the command does to copies of records. Throws CommandError. */
+/** Builds the speculative form of a command. Throws `CommandError`. */
 export function draftOf(command: Drafting, call: Call): Draft | Promise<Draft> {
   if ("draft" in command) return command.draft(call);
   if ("edit" in command) return draftOfEdit(command.edit(call));
@@ -67,8 +77,8 @@ export function draftOf(command: Drafting, call: Call): Draft | Promise<Draft> {
 const NO_ROOM = { valueSizeBytesMax: 0, documentSizeBytesMax: Infinity };
 
 /**
- * Returns the draft with a key that it depends on, if there is one. A script need not name its keys,
- * so it is run until it uses the first.
+ * Returns the draft with at least one key, if it uses any, so that it can be routed. A script need
+ * not declare its keys, so it is run until it accesses the first.
  */
 export function located(draft: Draft, pacer: Pacer): Draft | Promise<Draft> {
   if (draft.keys.length > 0) return draft;
@@ -85,7 +95,7 @@ function locate(draft: Draft): Draft {
   return draft;
 }
 
-/** The reply to a draft that depends on no key. */
+/** Executes a draft that uses no keys, and returns its reply. */
 export function replyAlone(draft: Draft, pacer: Pacer): Promise<Reply> {
   return pacer.whenReady(() => runAlone(draft));
 }

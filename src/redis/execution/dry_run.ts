@@ -1,5 +1,9 @@
-// Commands tried on some records, by the store's own code with nothing below it but these. What it says is what the
-// cluster will say if the records have not changed by then.
+// Speculative transaction: executes commands on a private overlay above the read set, using the
+// store's own transaction code. The replies are therefore those that the store would give, provided
+// that the records read are unchanged at commit.
+//
+// Collections are decoded on first use and re-encoded only when their key is read as a record or
+// the write set is built.
 
 import { bytesFromLatin1, NO_BYTES } from "../../base/bytes.ts";
 import {
@@ -77,14 +81,14 @@ import { withType } from "../types_told.ts";
 import { tooLong } from "../values.ts";
 import { Cost, spend } from "../budget.ts";
 
-/** The commands can't be carried out: nothing of them will be. */
+/** Aborts a speculative execution. None of its commands takes effect. */
 export class Impossible extends Error {
   constructor(readonly reply: ErrorReply) {
     super(reply.text);
   }
 }
 
-/** Another node can carry the commands out. */
+/** Sentinel reply: the commands need a large collection that this node does not have. */
 export const LONG_ELSEWHERE = new ErrorReply(TOO_LONG_HERE);
 const TOO_LONG = new ErrorReply(
   "ERR the value would be longer than this cluster allows; nothing was done",
@@ -92,29 +96,31 @@ const TOO_LONG = new ErrorReply(
 
 export const TOO_MUCH = new ErrorReply("ERR the command reads or writes too much");
 
-/** A structure as commands have left it. */
+/** A decoded collection, including the changes made so far. */
 interface Opened {
   readonly kind: Kind;
   readonly structure: Structure;
   isChanged: boolean;
-  /** `none`: it takes the place of whatever the key held. */
+  /** `none` if the collection replaces the key's previous value, which clears the TTL. */
   readonly expiry: "keep" | "none";
 }
 
 export interface DryRunLimits {
   readonly valueSizeBytesMax: number;
-  /** Structures with longer documents become long values. */
+  /** JSON size above which a collection becomes a large collection. */
   readonly documentSizeBytesMax: number;
-  /** Absent: all are read from their documents. */
+  /** Cache of decoded collections. Without it, every collection is decoded from its JSON. */
   readonly kept?: KeptStructures;
-  /** Whether the result is committed by two-phase commit, which cannot `move` a long value. */
+  /**
+   * Whether the result is committed by two-phase commit, which cannot `move` a large collection.
+   */
   readonly spansPartitions?: boolean;
 }
 
-/** Is called before a key is read or written. May throw {@linkcode Impossible}. */
+/** Callback invoked before a key is read or written. May throw {@linkcode Impossible}. */
 type KeyObserver = (key: Key, writes: boolean) => void;
 
-/** Later than that of any record. */
+/** Placeholder revision of speculative writes, greater than any real revision. */
 const NEXT_REVISION = Number.MAX_SAFE_INTEGER;
 
 export class DryRun implements Structures {
@@ -130,7 +136,10 @@ export class DryRun implements Structures {
   #observer: KeyObserver | undefined;
   readonly #drafts: LongDraft[] = [];
   #writtenBytes = 0;
-  /** *Invariant:* a changed one is newer than what the overlay has of its key. */
+  /**
+   * Decoded collections. Invariant: a changed collection is newer than the overlay's record of its
+   * key.
+   */
   readonly #opened = new Map<Key, Opened>();
 
   constructor(basis: Basis, limits: DryRunLimits) {
@@ -153,12 +162,12 @@ export class DryRun implements Structures {
     });
   }
 
-  /** Of the values that were looked at. */
+  /** Total size of the values read. */
   get readBytes(): number {
     return this.#basis.sizeBytes;
   }
 
-  /** Whether what it comes to is about as much as should go together. */
+  /** Whether the transaction is large enough that no further command should join it. */
   get isFull(): boolean {
     const editsBytes = this.#drafts.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
     return this.#writtenBytes + editsBytes + this.readBytes >= REDIS_GATHERED_SIZE_BYTES_MAX ||
@@ -166,7 +175,7 @@ export class DryRun implements Structures {
       this.#basis.size >= TXN_COMPARES_MAX / 2;
   }
 
-  /** Runs `body`, and shows `observer` every key that it accesses. Calls may be nested. */
+  /** Runs `body` and reports every key that it accesses to `observer`. Calls may be nested. */
   observe<T>(observer: KeyObserver, body: () => T): T {
     const outer = this.#observer;
     this.#observer = outer === undefined ? observer : (key, writes) => {
@@ -180,36 +189,42 @@ export class DryRun implements Structures {
     }
   }
 
-  /** What the key holds by now. Throws {@linkcode Unread}, {@linkcode Impossible}. */
+  /**
+   * Returns a key's record, including speculative writes. Throws {@linkcode Unread} or {@linkcode
+   * Impossible}.
+   */
   get(key: Key): RecordView | undefined {
     this.#observer?.(key, false);
     this.#close(key);
     return this.#overlay.get(key);
   }
 
-  /** Has `step` run once what is tried has taken effect. */
+  /** Registers a side effect that runs only once this execution has been committed or validated. */
   afterwards(step: (appliedIndex: LogIndex) => void): void {
     this.#after.push(step);
   }
 
-  /** Whether the keys still have these revisions; 0: they don't exist. */
+  /** Returns whether the keys still have these revisions. Revision 0 means absent. */
   areUnchanged(revisions: ReadonlyMap<Key, number> = new Map()): boolean {
-    // Edits of a long value do not reach the overlay, so its revision does not show them.
+    // Edits of a large collection do not reach the overlay, so its revision does not reflect them.
     return revisions.entries().every(([key, revision]) =>
       (this.get(key)?.revision ?? 0) === revision && !this.#changes.has(key)
     );
   }
 
-  /** Has what is tried committed only if these hold, even if it changes nothing. */
+  /** Adds comparisons that must hold at commit, even if nothing is written. */
   demand(compares: readonly TxnCompare[]): void {
     for (const { key } of compares) this.#observer?.(key, false);
     this.#basis.demand(compares);
   }
 
-  /** The results of operations; undefined if they are too much for one transaction: then nothing was done. */
+  /**
+   * Executes operations. Returns undefined, without effect, if they exceed the transaction limits.
+   */
   operate(operations: readonly TxnOperation[]): readonly TxnOperationResult[] | undefined {
     this.#lookAt(operations);
-    // A read-only EXEC compares these revisions, which must show the edits of a long value too.
+    // A read-only EXEC compares these revisions, so they must also reflect edits of a large
+    // collection.
     return this.#apply(operations)?.map((result, i) => {
       const operation = operations[i];
       const isEdited = operation.kind === "get" && this.#changes.has(operation.key);
@@ -252,7 +267,7 @@ export class DryRun implements Structures {
     return record && { ...plainRecord(record), expiry: this.#changes.expiryOf(record) };
   }
 
-  /** Turns a move into a copy and a delete. Throws CommandError if the value is too large. */
+  /** Turns a move into a copy and a delete. Throws `CommandError` if the value is too large. */
   #spanning(operation: TxnOperation): TxnOperation[] {
     if (operation.kind !== "move") return [operation];
     const { key, from } = operation;
@@ -264,7 +279,10 @@ export class DryRun implements Structures {
     return replying(() => run(this, this.timeMs));
   }
 
-  /** Any command but one of steps, and one that runs others. */
+  /**
+   * Executes a command that is neither multi-step nor a container of other commands (EXEC,
+   * scripts).
+   */
   carryOut(
     command: Exclude<Command, { steps: unknown } | { draft: unknown } | { choose: unknown }>,
     call: Call,
@@ -284,7 +302,10 @@ export class DryRun implements Structures {
     return "edit" in command ? this.edit(command.edit(call)) : this.revise(command.revise(call));
   }
 
-  /** Undefined if they are too much for one transaction; then nothing was done. */
+  /**
+   * Applies operations to the overlay. Returns undefined, without effect, if they exceed the
+   * limits.
+   */
   #apply(operations: readonly TxnOperation[]): readonly TxnOperationResult[] | undefined {
     if (operations.length === 0) return [];
     spend(operations.length * 2 * Cost.key);
@@ -322,7 +343,7 @@ export class DryRun implements Structures {
     return results;
   }
 
-  /** Takes a long value from its key, with its items as they are here. */
+  /** Detaches a large collection from its source key, with the edits made so far. */
   #beginMove(move: MoveOperation): Opened {
     const { contentType } = this.#overlay.get(move.from)!;
     const kind = kindOf(contentType)!;
@@ -332,7 +353,7 @@ export class DryRun implements Structures {
     return { kind, structure, isChanged: false, expiry: "keep" };
   }
 
-  // ------------------------------------------------------------------------------------------- structures
+  // ---------------------------------------------------------------------------- collections
 
   need(keys: Iterable<Key>): void {
     const needed = [...keys];
@@ -382,7 +403,10 @@ export class DryRun implements Structures {
     return longStructure(kind, draft);
   }
 
-  /** The items of a long value as they are here. Throws {@linkcode Impossible}. */
+  /**
+   * Returns the items of a large collection, including speculative edits. Throws {@linkcode
+   * Impossible}.
+   */
   #itemsOf(key: Key): Lists {
     const structure = this.find(key, kindOf(this.get(key)!.contentType)!) as LongStructure;
     if (structure instanceof LongStream) structure.flush();
@@ -416,7 +440,7 @@ export class DryRun implements Structures {
     this.#opened.set(key, { kind, structure, isChanged: true, expiry: "none" });
   }
 
-  /** Writes the key's structure to the overlay. Throws {@linkcode Impossible}. */
+  /** Encodes the key's collection into the overlay if it changed. Throws {@linkcode Impossible}. */
   #close(key: Key): void {
     const opened = this.#opened.get(key);
     if (opened === undefined || !opened.isChanged) return;
@@ -425,7 +449,7 @@ export class DryRun implements Structures {
       opened.isChanged = false;
       return void this.#apply([{ kind: "delete", key }]);
     }
-    // Its edits are taken at the end.
+    // The edits of a large collection are collected when the write set is built.
     if (isLongStructure(structure)) return this.#changes.noteEdited(key);
     spend(storageCost(structure));
     const value = bytesFromLatin1(encodeStructure(structure));
@@ -439,9 +463,12 @@ export class DryRun implements Structures {
     this.#opened.set(key, { kind, structure, isChanged: false, expiry: "keep" });
   }
 
-  // ------------------------------------------------------------------------------------------- the outcome
+  // ---------------------------------------------------------------------------- results
 
-  /** What was tried has taken effect, in the entry of this index if it changes anything. */
+  /**
+   * Runs the deferred side effects and caches the decoded collections. Call it after the commit,
+   * with the index of the log entry if there were writes.
+   */
   done(appliedIndex: LogIndex): void {
     const own: number = appliedIndex; // a revision is the log index of the change
     for (const step of this.#after.splice(0)) step(appliedIndex);
@@ -467,15 +494,15 @@ export class DryRun implements Structures {
   }
 
   /**
-   * What brings the records to where they are here, to be committed if they are still the same. Throws
-   * {@linkcode Impossible}.
+   * Returns the write set, to be committed if the read set is unchanged. Throws {@linkcode
+   * Impossible}.
    */
   operations(): TxnOperation[] {
     for (const key of [...this.#opened.keys()]) this.#close(key);
     return this.#changes.operations();
   }
 
-  /** Long sorted sets that were changed and have to be tidied (tidying.ts). */
+  /** Returns the changed large sorted sets that need garbage collection (see `tidying.ts`). */
   untidy(): Key[] {
     return Array.from(this.#opened)
       .filter(([, { structure, isChanged }]) =>
@@ -484,7 +511,7 @@ export class DryRun implements Structures {
       .map(([key]) => key);
   }
 
-  /** Nothing of it is looked at any more. */
+  /** Releases the working copies of large collections, which must not be used afterwards. */
   release(): void {
     for (const draft of this.#drafts) draft.release();
   }

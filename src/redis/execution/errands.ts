@@ -1,8 +1,9 @@
-// Commands on long values at a node that has no replica of them: the node that leads their partition carries them out in the
-// client's name, and the answer comes back as it is to be written.
+// Forwards commands on large collections from a node without a replica to the partition's leader.
+// The leader executes them as the client's principal and returns the encoded reply. A command is
+// forwarded at most once (invariant: command-forwarded-once).
 //
-//   request  u32 length, JSON; for each command u32 words; for each word u32 length, one byte per character
-//   answer   u32 length, JSON; the reply
+//   request   u32 length, JSON header; per command u32 argument count; per argument u32 length, bytes
+//   response  u32 length, JSON header; the reply in RESP
 
 import { utf8Bytes, utf8TextOrUndefined } from "../../base/bytes.ts";
 import { BytesReader, BytesWriter } from "../../base/codec.ts";
@@ -31,9 +32,9 @@ import type { Drafted } from "./read_then_write.ts";
 import { executionOf, placeOf } from "./transaction.ts";
 import { measureReply, replyText } from "../protocol/reply_encoder.ts";
 
-/** The way from door to door. */
+/** Transport between the Redis frontends of different nodes. */
 export interface Errands {
-  /** Has the door of the node that leads the partition do what a request asks for. */
+  /** Sends a request to the Redis frontend of the partition's leader. */
   ask(
     partition: PartitionId,
     request: Uint8Array,
@@ -42,23 +43,23 @@ export interface Errands {
   listen(listener: (request: Uint8Array) => Promise<Uint8Array>): void;
 }
 
-/** What stands before the words. */
+/** JSON header of a request. The property names are part of the wire format. */
 interface RequestHead {
   readonly id: number;
   readonly resp: Client["resp"];
   /** The client's principal. The property name is part of the wire format. */
   readonly holder: Omit<Principal, "roles"> & { readonly roles: readonly Role[] } | undefined;
-  /** Of each command. */
+  /** Database of each command. */
   readonly databases: readonly number[];
-  /** Present if the commands are those of one EXEC. */
+  /** Watched keys. Present exactly if the commands belong to an EXEC. */
   readonly watched: readonly (readonly [Key, Sight])[] | undefined;
 }
 
-/** What stands before the reply. */
+/** JSON header of a response. The property names are part of the wire format. */
 interface AnswerHead {
   readonly failure?: Failure;
   readonly error?: string;
-  /** The reply says that there is nothing. */
+  /** Whether the reply is nil. */
   readonly isNothing?: boolean;
   readonly words?: readonly string[];
 }
@@ -94,7 +95,7 @@ function requestOf({ call, queued, watched }: Errand): Uint8Array {
   return writer.take();
 }
 
-/** Has an errand done. Never rejects. */
+/** Forwards a command to the partition's leader. Never rejects. */
 export async function send(
   errands: Errands,
   partition: PartitionId,
@@ -115,15 +116,20 @@ export async function send(
   return { ok: true, reply };
 }
 
-/** The client is at another node: what it is told there is told there. */
+/**
+ * Stub connection of a forwarded command. The client's real connection is on the forwarding node.
+ */
 const NO_LINE = { push: () => {}, watchOver: () => {}, cut: () => {} };
 
-/** Whether another node has sent the errand here. It is not sent on, so it cannot circle. */
+/**
+ * Returns whether another node forwarded the command. It is not forwarded again, which prevents
+ * loops.
+ */
 export function isForwarded({ call }: Errand): boolean {
   return call.client.line === NO_LINE;
 }
 
-/** Does what another node's door asks for. */
+/** Executes a request that another node has forwarded, and returns the encoded response. */
 export async function carryOutErrand(door: Door, request: Uint8Array): Promise<Uint8Array> {
   const reader = new BytesReader(request);
   const { id, resp, holder: principal, databases, watched } = readHead<RequestHead>(reader);

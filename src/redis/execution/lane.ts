@@ -1,4 +1,5 @@
-// What is under way to one partition: submissions gather while the last ones are on their way, and go together.
+// Per-partition batcher for store operations. Submissions from all connections queue up while
+// earlier batches are in flight, and are then sent as one read or one transaction.
 
 import type { PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
@@ -31,23 +32,26 @@ import {
 import { restoreOmitted } from "./omitted_records.ts";
 
 interface Submission {
-  /** Monotonic time after which the answer is no longer awaited. */
+  /** Monotonic time after which the caller no longer waits for the result. */
   readonly deadlineMs: number;
-  /** If there are any, it goes alone. */
+  /** Commit conditions. A submission that has any is not batched. */
   readonly compares: readonly TxnCompare[];
   readonly operations: readonly TxnOperation[];
   readonly readBytesMax: number | undefined;
-  /** Locked keys are the answer; else it waits for them. */
+  /** Whether to fail with `busy` on locked keys instead of waiting for them. */
   readonly tellsLocked: boolean;
   readonly settle: (outcome: KeyspaceAnswer) => void;
 }
 
-/** One group is on its way to the disks while the next one is taken; later submissions gather. */
+/** Maximum batches in flight per queue: one can replicate while the next is proposed. */
 const GROUPS_IN_FLIGHT_MAX = 2;
 
 type Carry = (group: readonly Submission[], timeoutMs: number) => Promise<void>;
 
-/** Submissions of one kind to one partition: they gather while as many groups as may be are on their way. */
+/**
+ * Queue of reads or of writes for one partition. It accumulates while the in-flight limit is
+ * reached.
+ */
 class Queue {
   readonly #clock: Clock;
   readonly #operationsMax: number;
@@ -66,7 +70,8 @@ class Queue {
     this.#waiting.push(submission);
     if (this.#isDue || this.#inFlight >= GROUPS_IN_FLIGHT_MAX) return;
     this.#isDue = true;
-    // At the end of the turn: what other connections sent at the same time goes with it.
+    // Defer to the end of this event-loop turn, so that other connections' submissions join the
+    // batch.
     this.#clock.defer(() => {
       this.#isDue = false;
       this.#send();
@@ -97,7 +102,7 @@ const TOO_LATE: Failure = {
   detail: "the partition did not get to it in time; nothing was done",
 };
 
-/** What is under way to one partition. */
+/** Batches the reads and the writes of one partition, in separate queues. */
 export class Lane {
   readonly #partition: PartitionId;
   readonly #options: KeyspaceOptions;
@@ -124,7 +129,7 @@ export class Lane {
   add(submission: Submission): void {
     const { compares, operations, deadlineMs } = submission;
     if (compares.length > 0) {
-      // It goes alone anyway: it gains nothing by waiting, and delays no other.
+      // A conditional submission is never batched, so queueing it would only add latency.
       void this.#write([submission], deadlineMs - this.#options.clock.monotonicMs());
     } else (operations.every(isRead) ? this.#reads : this.#writes).add(submission);
   }
@@ -135,7 +140,7 @@ export class Lane {
     for (const { operations } of group) {
       for (const operation of operations) if (operation.kind === "get") keys.push(operation.key);
     }
-    // Too much for one answer is asked for one by one.
+    // If a batch exceeds this size, its submissions are retried individually.
     const sizeBytesMax = group.length > 1 ? REDIS_ANSWERS_SIZE_BYTES_MAX : group[0].readBytesMax;
     const takesBound = service.leads(this.#partition) ||
       service.levelOf(this.#partition) >= Level.SnapshotReads;
@@ -187,7 +192,10 @@ export class Lane {
     }
   }
 
-  /** All of a group get its outcome, unless one of them may have been the cause of the others' failure. */
+  /**
+   * Handles a failed batch. If one member may have caused the failure, the members are retried
+   * separately. Otherwise all of them get the failure.
+   */
   async #refuse(group: readonly Submission[], failure: Failure, carry: Carry): Promise<void> {
     const { code, keys: locked = [] } = failure;
     if (group.length === 1) return group[0].settle(failure);
@@ -196,7 +204,8 @@ export class Lane {
       return carry(rest, Math.max(1, leftMs));
     };
     if (code === "busy") {
-      // One locked key delays no other client: those that name it wait by themselves, beside the queue.
+      // A locked key must not delay other clients, so the submissions that use it wait outside the
+      // queue.
       const { held = [], free = [] } = Object.groupBy(
         group,
         ({ operations }) => touches(operations, locked) ? "held" : "free",
@@ -209,7 +218,10 @@ export class Lane {
   }
 }
 
-/** Takes the first submissions that may travel together off the list. */
+/**
+ * Removes and returns the longest prefix of the queue that fits in one batch, at least one
+ * submission.
+ */
 function takeGroup(waiting: Submission[], operationsMax: number): Submission[] {
   let count = 0;
   let operationCount = 0;

@@ -1,6 +1,7 @@
-// Partition time at a follower, extrapolated from the leader's latest answer. The follower's own
-// estimate starts when it applies an entry, so after a restart or a catch-up it is late by as long
-// as the partition was idle. Stream IDs, idle times and TTL replies must not be computed from that.
+// Estimates partition time on a follower by extrapolating from the leader's latest response. The
+// follower's own estimate starts when it applies an entry, so after a restart or a catch-up it lags
+// by as long as the partition was idle. Stream IDs, idle times and TTL replies must not be computed
+// from that.
 
 import type { Clock } from "../../platform/ports.ts";
 import type { PartitionTimeMs } from "../../store/types.ts";
@@ -18,18 +19,18 @@ export class LeaderClock {
     this.#clock = clock;
   }
 
-  /** Records the partition time in an answer that has just arrived. */
+  /** Records the partition time of a response that has just arrived. */
   set(timeMs: PartitionTimeMs): void {
     this.#timeMs = timeMs;
     this.#readAtMs = this.#clock.monotonicMs();
   }
 
-  /** Whether the leader has to be asked before a follower computes with partition time. */
+  /** Whether a follower must get a new reading from the leader before it uses partition time. */
   get isStale(): boolean {
     return this.#clock.monotonicMs() - this.#readAtMs > READING_AGE_MS_MAX;
   }
 
-  /** Returns the better of the local estimate and this one. Both can only be late. */
+  /** Returns the later of the local estimate and this one, since both can only lag. */
   correct(localMs: PartitionTimeMs): PartitionTimeMs {
     if (this.#readAtMs === -Infinity) return localMs;
     const elapsedMs = this.#clock.monotonicMs() - this.#readAtMs;

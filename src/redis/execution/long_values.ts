@@ -1,5 +1,6 @@
-// Long values in commands that span partitions. A command normally reads the items of a long value
-// from this node's replica. Here they are copied to another key, or fetched from another node.
+// Copies and fetches large collections for cross-partition commands. A command normally reads the
+// items from the local replica. These functions copy them to another key, or fetch them from
+// another node.
 
 import { concatBytes } from "../../base/bytes.ts";
 import { ITEMS_PAGE_MAX, TXN_SIZE_BYTES_MAX } from "../../base/limits.ts";
@@ -20,7 +21,10 @@ export const TOO_LARGE_TO_COPY =
   `ERR Cannot copy a collection of more than ${TXN_SIZE_BYTES_MAX} ` +
   "bytes in one step; RENAME takes any size if all keys of the request have the same {tag}";
 
-/** Returns the operation that gives `key` a copy of a long value. Throws CommandError. */
+/**
+ * Returns the operation that stores a copy of a large collection under `key`. Throws
+ * `CommandError`.
+ */
 export function copyLongValue(
   key: Key,
   { contentType, expiry }: SourceRecord,
@@ -43,7 +47,9 @@ export interface FetchedItems {
   readonly sizeBytes: number;
 }
 
-/** Reads all items of one revision of a long value from its partition's leader, page by page. */
+/**
+ * Reads all items of one revision of a large collection from its partition's leader, page by page.
+ */
 export async function fetchItems(
   options: KeyspaceOptions,
   { key, revision, contentType }: RecordView,

@@ -1,5 +1,6 @@
-// What commands have done to each key, and the operations that do the same to what the cluster holds: one a key, whatever
-// was done to it. Only a long value that gets another key needs an order: what was done before that goes before it.
+// Write set of a speculative execution. It coalesces all changes to a key into one store operation.
+// Only the move of a large collection needs ordering: earlier changes to its source key are emitted
+// before the move.
 
 import { concatBytes, latin1FromBytes } from "../../base/bytes.ts";
 import { editsOfDocument, isLong, type Overlay } from "../../store/mod.ts";
@@ -18,37 +19,45 @@ import { partialWrite } from "./partial_writes.ts";
 const NO_EXPIRY = { kind: "none" } as const;
 const KEEP_EXPIRY = { kind: "keep" } as const;
 
-/** Drops the conditions of a touch: they were decided in the dry run, and its reply depends on that. */
+/**
+ * Drops the conditions of a touch. Speculative execution has evaluated them, and the reply depends
+ * on that result.
+ */
 function unconditional(operation: TxnOperation): TxnOperation {
   if (operation.kind !== "touch") return operation;
   return { kind: "touch", key: operation.key, expiry: operation.expiry };
 }
 
 export interface NetChangesOptions {
-  /** What keys held before. */
+  /** Returns a key's record from before the execution. */
   before(key: Key): RecordView | undefined;
-  /** What they hold now. */
+  /** Current records, including speculative writes. */
   readonly overlay: Overlay;
-  /** The edits that commands made in the key's long value since the last call. */
+  /** Returns the edits made to the key's large collection since the last call. */
   takeEdits(key: Key): Uint8Array;
-  /** Whether documents are known to be stored as bytes. A splice of a long value fails. */
+  /**
+   * Whether JSON values are known to be stored inline. A splice of a large collection would fail.
+   */
   readonly maySplice: boolean;
   readonly valueSizeBytesMax: number;
-  /** Structures with longer documents become long values. */
+  /** JSON size above which a collection becomes a large collection. */
   readonly documentSizeBytesMax: number;
 }
 
 export class NetChanges {
   readonly #options: NetChangesOptions;
-  /** In their order, before all others. */
+  /**
+   * Moves and the writes that they depend on, in order. They are committed before all other
+   * operations.
+   */
   readonly #first: TxnOperation[] = [];
-  /** What has changed each key since those, in order. */
+  /** Operations on each key since its last move, in order. */
   readonly #changes = new Map<Key, TxnOperation[]>();
-  /** What keys held right after a long value had left them, or come to them. */
+  /** Records of the source and destination keys immediately after a move. */
   readonly #moved = new Map<Key, RecordView | undefined>();
   /**
-   * The times to live that commands have set. They are committed as relative times, because the
-   * overlay's deadlines come from this node's estimate of partition time.
+   * TTLs that commands have set. They are committed as relative times, because the overlay's
+   * deadlines come from this node's estimate of partition time.
    */
   readonly #ttlsMs = new Map<Key, number>();
 
@@ -60,12 +69,12 @@ export class NetChanges {
     return this.#changes.size + this.#moved.size;
   }
 
-  /** Whether a command has written the key. */
+  /** Returns whether a command has written the key. */
   has(key: Key): boolean {
     return this.#changes.has(key) || this.#moved.has(key);
   }
 
-  /** The keys that were changed. */
+  /** Returns the written keys. */
   keys(): Set<Key> {
     return new Set([...this.#changes.keys(), ...this.#moved.keys()]);
   }
@@ -76,12 +85,12 @@ export class NetChanges {
     return own;
   }
 
-  /** The items of the key's long value have changed. */
+  /** Records that the items of the key's large collection have changed. */
   noteEdited(key: Key): void {
     this.#of(key);
   }
 
-  /** Call when the overlay has it. */
+  /** Records an operation. Call it after the operation has been applied to the overlay. */
   note(operation: TxnOperation & { readonly key: Key }): void {
     this.#noteTtl(operation);
     if (operation.kind !== "move") return void this.#of(operation.key).push(operation);
@@ -106,7 +115,7 @@ export class NetChanges {
     else this.#ttlsMs.set(key, ttlMs);
   }
 
-  /** Returns the expiry that gives any key the lifetime that this record has now. */
+  /** Returns the expiry that gives any key the remaining lifetime of this record. */
   expiryOf({ key, expiresAtMs }: RecordView): Expiry {
     const ttlMs = this.#ttlsMs.get(key);
     if (ttlMs !== undefined) return { kind: "after", ttlMs };
@@ -120,7 +129,9 @@ export class NetChanges {
     return isKept ? KEEP_EXPIRY : expiry;
   }
 
-  /** Call before the overlay moves a long value. */
+  /**
+   * Emits the pending changes of a move's source key. Call it before the overlay applies the move.
+   */
   beginMove({ from }: MoveOperation): void {
     const own = this.#changes.get(from);
     const operation = own && this.#operationFor(from, own);
@@ -128,12 +139,14 @@ export class NetChanges {
     this.#changes.delete(from);
   }
 
-  /** What has given the key its long value, if that was made here. */
+  /**
+   * Returns the operation that created the key's large collection, if this execution created it.
+   */
   madeBy(key: Key): EditOperation | undefined {
     return this.#changes.get(key)?.findLast((operation) => operation.kind === "edit");
   }
 
-  /** To be committed if the keys still hold what they held before. */
+  /** Returns the operations to commit if the read set is unchanged. */
   operations(): TxnOperation[] {
     const last = Array.from(this.#changes, ([key, own]) => this.#operationFor(key, own));
     return [...this.#first, ...last.filter((operation) => operation !== undefined)];
@@ -167,7 +180,7 @@ export class NetChanges {
     return { kind: "put", key, value: commandValueOf(value), contentType, expiry };
   }
 
-  /** What was done to items and time to live of a long value. */
+  /** Returns the operation that applies the changes to a large collection's items and expiry. */
   #changingLong(after: RecordView, own: readonly TxnOperation[]): TxnOperation | undefined {
     const { key, contentType } = after;
     const edits = this.#options.takeEdits(key);

@@ -1,14 +1,15 @@
-// Restores the records that a replayed transaction result omits. After a failover, a write is resent
-// under its session and answered from the idempotency table, which keeps few or none of the records
-// that it read. Each record is looked up by its revision: first in the current state, then in the
-// watch history. A record that neither has stays omitted, and only the command that read it fails.
+// Restores the records that a replayed transaction result omits. After a failover, a write is
+// resent under its session and gets its result from the idempotency table, which retains few or
+// none of the records that it read. Each record is looked up by revision, first in the current
+// state and then in the watch history. A record that is in neither stays omitted, and only the
+// command that read it fails.
 
 import type { PartitionId, Revision } from "../../base/ids.ts";
 import { type WatchPosition, WHOLE_REVISION } from "../../store/mod.ts";
 import type { Key, RecordView, TxnOperation, TxnOperationResult } from "../../store/types.ts";
 import { type Done, hasEffect, type KeyspaceOptions, persist } from "./answers.ts";
 
-/** The pause while the replica that serves the history has not applied a revision yet. */
+/** Polling interval while the replica that serves the history has not yet applied a revision. */
 const CATCH_UP_PAUSE_MS = 10;
 
 interface OmittedRead {
@@ -16,7 +17,7 @@ interface OmittedRead {
   readonly place: number;
   readonly key: Key;
   readonly revision: Revision;
-  /** Which of the key's writes at `revision` was read, from 0; -1 for the last. */
+  /** Zero-based index of the write at `revision` that was read, or -1 for the last write. */
   readonly version: number;
 }
 
@@ -31,7 +32,7 @@ export async function restoreOmitted(
   const deadlineMs = clock.monotonicMs() + timeoutMs;
   const reads = omittedReads(operations, done);
   const keys = [...new Set(reads.map(({ key }) => key))];
-  // The write is applied, so a client of the cluster port cannot be redirected any more.
+  // The write is already applied, so a cluster-mode client can no longer be redirected.
   const now = await persist(
     { ...options, forward: "forward" },
     timeoutMs,
@@ -78,7 +79,10 @@ function omittedReads(
   );
 }
 
-/** Returns every record that one revision wrote under `key`, in order; none if that is unknown. */
+/**
+ * Returns every record that one revision wrote under `key`, in order, or none if the history is
+ * unavailable.
+ */
 async function versionsAt(
   { service, clock }: KeyspaceOptions,
   partition: PartitionId,

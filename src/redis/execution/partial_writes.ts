@@ -1,18 +1,19 @@
-// Writes only the end of a long document where only that has changed: a new entry of a stream, or a new member of a list,
-// is then a few bytes in the log and on the way to the other nodes, however long the document is.
+// Replaces a put of a JSON collection with a splice if only a suffix has changed. Appending to a
+// stream or a list then adds a few bytes to the log and to replication, regardless of the
+// collection's size.
 
 import { bytesFromLatin1 } from "../../base/bytes.ts";
 import { isLong, plainValue, wholeValue } from "../../store/mod.ts";
 import type { PutOperation, RecordView, SpliceOperation } from "../../store/types.ts";
 import { kindOf } from "../structures/structure.ts";
 
-/** Shorter documents are written whole: next to the rest of an entry they are nothing. */
+/** Size below which a value is written in full, because the saving would be negligible. */
 const LENGTH_MIN = 2048;
 const CHUNK_LENGTH = 1024;
-/** Spaces at the end of a document, as a part of the rest. */
+/** Maximum trailing padding, as a fraction of the new value's length. */
 const PADDING_MAX = 1 / 8;
 
-/** How many characters two texts have in common at their beginnings. */
+/** Returns the length of the common prefix of two strings. */
 function commonLength(a: string, b: string): number {
   const most = Math.min(a.length, b.length);
   let length = 0;
@@ -23,8 +24,9 @@ function commonLength(a: string, b: string): number {
 }
 
 /**
- * What does the same as a put, for a key that holds `before` and then `after`. Nothing makes a value shorter but writing
- * it whole, so a document that shrinks a little gets spaces at its end, which JSON allows.
+ * Returns a splice that turns `before` into `after`, or `put` if a splice would not pay off. A
+ * splice cannot shorten a value, so a value that shrinks slightly is padded with spaces, which JSON
+ * allows.
  */
 export function partialWrite(
   put: PutOperation,

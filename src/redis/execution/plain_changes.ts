@@ -1,6 +1,9 @@
-// The way of commands that only set or remove keys, as SET and DEL do: independent changes, which share log entries
-// with those of all other clients (store/entries/shared_entry.ts), in place of a transaction. For partitions that this node
-// leads: there it knows the outcome of each, and needs no session to ask again (RULES 41).
+// Fast path for blind writes such as plain SET and DEL. They are proposed as independent changes
+// that share log entries with other clients' writes (`store/entries/shared_entry.ts`), instead of
+// as a transaction.
+//
+// Only the partition's leader uses this path. It learns the outcome of each proposal, so it needs
+// no idempotency session to retry (invariant: frontend-sessions).
 
 import { assert } from "../../base/assert.ts";
 import type { LogIndex } from "../../base/ids.ts";
@@ -13,7 +16,7 @@ import type {
 } from "../../node/service.ts";
 import type { TxnOperation, TxnOperationResult } from "../../store/types.ts";
 
-/** The change that an operation amounts to; undefined if it takes a transaction. */
+/** Converts an operation to a blind write. Returns undefined if it needs a transaction. */
 function changeOf(operation: TxnOperation): Change | undefined {
   if (operation.kind === "delete" && !operation.previous) {
     return { command: { kind: "delete", key: operation.key } };
@@ -28,7 +31,7 @@ function changeOf(operation: TxnOperation): Change | undefined {
   return { command: { kind: "put", key, value, contentType, ttlMs } };
 }
 
-/** The changes that operations amount to; undefined if one of them is more than that. */
+/** Converts operations to blind writes. Returns undefined if any of them needs a transaction. */
 export function plainChanges(operations: readonly TxnOperation[]): Change[] | undefined {
   const changes: Change[] = [];
   for (const operation of operations) {
@@ -39,18 +42,16 @@ export function plainChanges(operations: readonly TxnOperation[]): Change[] | un
   return changes;
 }
 
-/**
- * The outcomes of changes in their order: `results` of the first ones, then, if any is left, why the next was not done.
- */
+/** Results of the leading changes that succeeded, and the failure of the next change, if any. */
 export interface ChangesDone {
   readonly results: readonly TxnOperationResult[];
-  /** Of the last one of these. */
+  /** Log index of the last successful change. */
   readonly appliedIndex: LogIndex;
   readonly timeMs: number;
   readonly failure?: Failure;
 }
 
-/** Never rejects. */
+/** Proposes blind writes in order. Never rejects. */
 export async function writeChanges(
   service: Pick<NodeService, "writeEach">,
   changes: readonly Change[],

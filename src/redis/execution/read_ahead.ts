@@ -1,5 +1,5 @@
-// Reads on while a command waits: only so it shows that the client has gone. What comes is kept for later, up to a bound;
-// beyond it nothing is read until the client's commands go on.
+// Keeps reading a socket during a blocking command, which is the only way to detect a disconnect.
+// Incoming data is buffered up to `HELD_BYTES_MAX`; then reading pauses until the command finishes.
 
 import type { Connection } from "../../platform/ports.ts";
 
@@ -10,7 +10,7 @@ export class ReadAhead {
   readonly #connection: Connection;
   #chunks: Uint8Array[] = [];
   #heldBytes = 0;
-  /** Absent while nothing waits. */
+  /** Disconnect callback; undefined while no command is blocked. */
   #onGone: (() => void) | undefined;
   #reading: Promise<void> | undefined;
   #isGone = false;
@@ -41,7 +41,10 @@ export class ReadAhead {
     this.#reading = undefined;
   }
 
-  /** What has come, or comes next; nothing if the client has gone. */
+  /**
+   * Returns the buffered data, or waits for the pending read. Returns nothing if the client has
+   * disconnected.
+   */
   async take(): Promise<Uint8Array[]> {
     this.#onGone = undefined;
     if (this.#chunks.length === 0) await this.#reading;
@@ -51,7 +54,7 @@ export class ReadAhead {
     return taken;
   }
 
-  /** Nothing is being read: the connection may be read without this. */
+  /** Whether no read is pending, so that the caller may read the socket directly again. */
   get isOver(): boolean {
     return this.#reading === undefined && !this.#isGone;
   }

@@ -1,7 +1,42 @@
-// Commands that depend on what keys hold, and those that stand beside them. What all connections ask of one partition
-// gathers while the previous commands are under way. Then they are tried in their order on what this node has applied, and
-// what comes of it is committed as one transaction, on condition that no key that they looked at has changed. If one has,
-// all is done again. A node without a replica asks the leader for the records first.
+// Optimistic concurrency control for Redis commands whose effect depends on current values:
+// collection commands, read-modify-write commands, MULTI/EXEC and Lua scripts.
+//
+// Such commands never enter the Raft log. The frontend executes them speculatively and replicates
+// only their writes, so replicas need no Redis logic and scripts need not be deterministic. Each
+// partition has one queue, shared by all connections, with one batch in progress at a time:
+//
+// 1. Choose the state (`#basis`). Use the local replica, plus this queue's committed writes that
+//    the replica has not applied yet. Without a replica, or if it lags for more than
+//    `CATCH_UP_MS_MAX`, read the known keys from the leader. If execution then needs other keys,
+//    read again, for at most `READ_ROUNDS_MAX` rounds.
+// 2. Execute the commands in order on a private overlay (`trial.ts`). This yields the replies, the
+//    read set with its revisions, and the write set. Side effects such as PUBLISH are deferred.
+// 3. Commit the write set as one store transaction, conditional on every revision in the read set
+//    (invariant: validated-read-set). Its log entry is the linearization point of the batch. A
+//    batch without writes usually needs no entry: unless the leader confirmed the state after the
+//    commands arrived, the leader validates the read set (invariant: validated-read-only-reply).
+// 4. On success, run the side effects and release the replies. On a conflict, go back to step 1
+//    with a newer state. After `REDIS_CONFLICTS_MAX` conflicts, fail with TRYAGAIN.
+//
+// The state of step 1 may be stale. That costs a retry but is safe, because step 3 rejects any
+// result that depends on stale data. Commands of one batch see each other's writes, so a hot key
+// causes no conflicts within a queue.
+//
+// Failure cases:
+//
+// - A batch is re-executed only if its transaction is known not to have been applied. Until then,
+//   the same transaction is resent under its session (invariant: reexecute-only-after-abort).
+// - If one command may have caused a failure, such as an exceeded limit, the batch is bisected
+//   until that command runs alone.
+// - If the partition fails a batch for any other reason, all queued commands fail too, so that none
+//   takes effect without its predecessor (invariant: connection-order).
+// - Commands that meet keys locked by two-phase commit move to a separate queue per client, so that
+//   other clients do not wait.
+// - A command that needs a large collection of which this node has no replica is forwarded to that
+//   partition's leader (`errands.ts`).
+//
+// Cross-partition commands use the same protocol under the pseudo-partition `SEVERAL`, where step 3
+// is a two-phase commit (`spread.ts`).
 
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import {
@@ -33,11 +68,11 @@ import { Tidying } from "./tidying.ts";
 import type { KeptStructures } from "../structures/kept_structures.ts";
 import { type Lacking, TOO_MANY_KEYS, type Tried, tryTogether, type Untogether } from "./trial.ts";
 
-/** The outcome of a draft. */
+/** Final result of a speculative command. */
 export type Drafted = { readonly ok: true; readonly reply: Reply } | Failure;
 
 interface Waiting extends Draft {
-  /** Whose it is: what one owner has sent stays in its order. */
+  /** Submitter of the command. The commands of one owner execute in order. */
   readonly owner: object;
   settle(drafted: Drafted): void;
 }
@@ -48,11 +83,20 @@ export interface ReadThenWriteOptions {
   readonly valueSizeBytesMax: number;
   readonly kept: KeptStructures;
   readonly pacer: Pacer;
-  /** Structures with longer documents become long values where the partition knows them. */
+  /**
+   * Returns the JSON size above which a collection becomes a large collection, if the partition
+   * supports that.
+   */
   documentSizeBytesMax(): number;
-  /** Carries out scripts that look at keys of other partitions, which they have not named; absent: they fail. */
+  /**
+   * Re-executes a script that accesses undeclared keys of other partitions. If omitted, such
+   * scripts fail.
+   */
   readonly elsewhere?: (draft: Draft) => Promise<Drafted>;
-  /** Has another node carry out what needs items of long values that this one hasn't; absent: it fails. */
+  /**
+   * Forwards a command that needs a large collection which this node lacks. If omitted, the items
+   * are fetched.
+   */
   readonly send?: (partition: PartitionId, errand: Errand) => Promise<Drafted>;
 }
 
@@ -65,12 +109,13 @@ export class ReadsThenWrites {
   }
 
   /**
-   * Carries a draft out, after those that its owner submitted before it. All its keys are of `partition`. Never rejects.
+   * Executes a command after its owner's earlier commands. All its keys must belong to `partition`.
+   * Never rejects.
    */
   submit(partition: PartitionId, draft: Draft, owner: object = draft): Promise<Drafted> {
     let lane = this.#lanes.get(partition);
     if (lane === undefined) {
-      // What concerns several partitions has a lane of its client's anyway.
+      // Cross-partition queues are already per client, so they can wait for locks.
       lane = new Lane(partition, this.#options, partition === SEVERAL);
       this.#lanes.set(partition, lane);
     }
@@ -89,46 +134,52 @@ const TOO_MUCH_TO_FETCH = new ErrorReply(
   `ERR Cannot combine more than ${REDIS_ERRAND_SIZE_BYTES_MAX} bytes of collections that are stored ` +
     "on different nodes; nothing was done. Give their keys the same {tag}",
 );
-/** The dry run's replies are wrong, and must not acknowledge anything. */
+/**
+ * Failure for a commit that diverged from the speculative execution, whose replies must not be
+ * sent.
+ */
 const NOT_AS_TRIED = failure(
   "internal",
   "unknown",
   "an operation failed that had passed its dry run",
 );
-/** Marks a group in which a watched key was touched. Its client is answered with nil. */
+/** Sentinel for a batch in which a watched key was touched. The client that watched it gets nil. */
 const DEMAND_UNMET = new ErrorReply("ERR a watched key was touched");
 const ELSEWHERE = new ErrorReply(`${CROSS_PARTITION}; nothing was done`);
 const TOO_MANY_CONFLICTS = new ErrorReply(
   "TRYAGAIN others change the same keys all the time; nothing was done",
 );
 
-/** Between two looks at locked keys; so all looks take as long as the finisher of a dead coordinator may need. */
+/**
+ * Maximum pause between polls of locked keys. It makes the retries last long enough for transaction
+ * recovery to resolve the locks of a crashed coordinator.
+ */
 const LOCKED_PAUSE_MS_MAX = 20;
-/** How long a replica may take to be as far as the leader was. */
+/** Maximum time to wait for the local replica to reach a required log index. */
 const CATCH_UP_MS_MAX = 50;
 
-/** Why the first `count` drafts of a group were not carried out. */
+/** Reason why the first `count` commands of a batch did not complete. */
 type Stopped =
   | Untogether
   | { readonly count: number; readonly failure: Failure }
-  /** The draft needs a long value of this partition, whose leader can carry it out. */
+  /** The command needs a large collection of this partition and must be forwarded to its leader. */
   | { readonly count: 1; readonly sendTo: PartitionId };
 
-/** What has been learned about the data that a group needs. */
+/** Data requirements of a batch that earlier rounds have discovered. */
 interface Needs {
-  /** The keys that the drafts use without naming them. */
+  /** Keys that the commands access without declaring them. */
   readonly keys: Set<Key>;
-  /** The items of long values of which this node has no replica. */
+  /** Fetched items of large collections of which this node has no replica. */
   readonly items: Map<Key, FetchedItems>;
 }
 
-/** The drafts of one partition, one group after the other. */
+/** Executes the commands of one partition, one batch at a time. */
 class Lane {
   readonly #partition: PartitionId;
   readonly #options: ReadThenWriteOptions;
   #waiting: Waiting[] = [];
   #isBusy = false;
-  /** What this lane has written and this node has not applied yet. */
+  /** Writes that this queue has committed but the local replica has not applied yet. */
   readonly #written = new Map<
     Key,
     { readonly appliedIndex: LogIndex; readonly record: RecordView | undefined }
@@ -139,7 +190,7 @@ class Lane {
   readonly #tidying = new Tidying((draft) =>
     new Promise((settle) => this.add({ ...draft, owner: {}, settle }))
   );
-  /** It is one owner's, and waits for locked keys. */
+  /** Whether this queue belongs to one owner, and may therefore wait for locked keys. */
   readonly #isAside: boolean;
 
   constructor(partition: PartitionId, options: ReadThenWriteOptions, isAside = false) {
@@ -153,14 +204,15 @@ class Lane {
     this.#waiting.push(draft);
     if (this.#isBusy) return;
     this.#isBusy = true;
-    // At the end of the turn: what other connections sent at the same time goes with it.
+    // Defer to the end of this event-loop turn, so that other connections' commands join the batch.
     this.#options.clock.defer(() => void this.#run());
   }
 
   async #run(): Promise<void> {
     while (this.#waiting.length > 0) {
       const failure = await this.#next();
-      // What had come by then must not take effect without what it follows (RULES 42).
+      // Queued commands must not take effect without their predecessors (invariant:
+      // connection-order).
       if (failure !== undefined) {
         for (const { settle } of this.#waiting.splice(0)) settle({ ...failure, outcome: "none" });
       }
@@ -168,7 +220,10 @@ class Lane {
     this.#isBusy = false;
   }
 
-  /** Settles the first drafts, as many as go together. Returns why the partition refused them, if it did. */
+  /**
+   * Completes as many leading commands as fit in one batch. Returns the failure if the partition
+   * rejected them.
+   */
   async #next(): Promise<Failure | undefined> {
     for (let most = this.#waiting.length;;) {
       const done = await this.#carryOut(this.#waiting.slice(0, most));
@@ -201,20 +256,21 @@ class Lane {
         this.#waiting.shift()!.settle(isCalledOff ? { ok: true, reply: NO_LIST } : fault);
         return undefined;
       }
-      // Down to the one that is to blame.
+      // Bisect to isolate the command that caused the failure.
       most = count >>> 1;
     }
   }
 
   /**
-   * Of the first `count` drafts, those that want locked keys go on in lanes of their owners', with all that these have
-   * sent after them: nobody else waits.
+   * Moves those of the first `count` commands that need locked keys to a separate queue per owner,
+   * together with the owner's other queued commands. Other owners then do not wait for the locks.
    */
   #setAside(count: number, locked: readonly Key[]): void {
     const tried = this.#waiting.slice(0, count);
     const naming = tried.filter(({ keys }) => keys.some((key) => locked.includes(key)));
     const lanes = new Map<object, Lane>();
-    // Scripts need not name their keys: then it may be any of them.
+    // A script need not declare its keys. If no command declares a locked key, any of them may use
+    // one.
     for (const { owner } of naming.length > 0 ? naming : tried) {
       if (!lanes.has(owner)) lanes.set(owner, new Lane(this.#partition, this.#options, true));
     }
@@ -226,13 +282,16 @@ class Lane {
   }
 
   /**
-   * Carries out the first drafts of a group in one step. They are tried anew only after their last transaction is known
-   * not to have happened (RULES 65): until then the keyspace asks for the outcome of the same one.
+   * Executes and commits a prefix of the batch atomically, and retries on conflicts (steps 1 to 4
+   * above).
    */
   async #carryOut(group: readonly Draft[]): Promise<Tried | Stopped> {
     const { keyspace } = this.#options;
     const needs: Needs = { keys: new Set(), items: new Map() };
-    /** How far the records must have come that the drafts are tried on, and whether a read says so that began later. */
+    /**
+     * Minimum applied index of the state to execute on. `isSure` is set once a linearizable read
+     * supplied it.
+     */
     let from = this.#longWrittenAt;
     let isSure = false;
     let mustConfirm = false;
@@ -250,7 +309,7 @@ class Lane {
       if (!(basis instanceof Basis)) return { count: group.length, ...basis };
       const { pacer } = this.#options;
       if (pacer.isPaused && keyspace.applied(this.#partition) !== undefined) {
-        // A local basis is a live view of the replica, so it cannot be kept across a pause.
+        // A local state is a live view of the replica, so it cannot be kept across a pause.
         await pacer.whenReady(() => {});
         continue;
       }
@@ -258,7 +317,8 @@ class Lane {
       const tried = pacer.isPaused ? await pacer.whenReady(attempt) : attempt();
       if ("missing" in tried) {
         for (const key of tried.missing) needs.keys.add(key);
-        // With more of them there would be more to read, time after time.
+        // Do not let the batch grow, or each round could discover the missing keys of further
+        // commands.
         group = group.slice(0, tried.count);
         rounds++;
         continue;
@@ -287,7 +347,8 @@ class Lane {
           return { count: group.length, failure: busy(locked) };
         }
         if (locked.length > 0) await this.#pause(Math.min(conflicts, LOCKED_PAUSE_MS_MAX));
-        // What others change all the time would never be found unchanged.
+        // A frequently written key might never pass validation, so retry on a state that the leader
+        // has confirmed.
         mustConfirm = true;
       } else {
         const { replies, operations, compares, untidy, done } = tried;
@@ -320,7 +381,10 @@ class Lane {
     return { count: group.length, reply: TOO_MANY_CONFLICTS };
   }
 
-  /** Whether drafts would run on a follower's replica without a recent reading of the leader's time. */
+  /**
+   * Whether commands would run on a follower's replica without a recent reading of the leader's
+   * time.
+   */
   get #lacksTime(): boolean {
     const { keyspace } = this.#options;
     return !keyspace.leads(this.#partition) && this.#leaderClock.isStale &&
@@ -328,8 +392,9 @@ class Lane {
   }
 
   /**
-   * Deals with a long value whose items this node lacks. The draft goes to the value's leader if it
-   * can. If it has come from another node already, the items come here instead.
+   * Handles a large collection whose items this node lacks. The command is forwarded to the
+   * collection's leader if possible. Otherwise, as for a command that was already forwarded, the
+   * items are fetched.
    */
   async #findItems(
     { errand }: Draft,
@@ -371,7 +436,10 @@ class Lane {
     return this.#options.keyspace.partitionOf(key) === this.#partition;
   }
 
-  /** What this node has applied, if it is so far in time; else the records of the keys that are known to be needed. */
+  /**
+   * Returns the state to execute on: the local replica if it reaches `from` in time, otherwise the
+   * known keys as read from the leader.
+   */
   async #basis(
     group: readonly Draft[],
     needs: Needs,
@@ -386,7 +454,7 @@ class Lane {
       await this.#pause();
     }
     const keys = [...new Set([...group.flatMap((draft) => draft.keys), ...needs.keys])];
-    // A large group is split, because only its first drafts may fit in one step.
+    // Rejecting a batch makes the caller bisect it. A single command gets the higher limit.
     const keysMax = group.length > 1 ? READ_RECORDS_MAX : TXN_COMPARES_MAX;
     const keysBytes = keys.reduce((sum, key) => sum + key.length, 0);
     if (keys.length > keysMax || keysBytes > TXN_SIZE_BYTES_MAX) return { reply: TOO_MANY_KEYS };
@@ -399,7 +467,7 @@ class Lane {
     );
     if (!outcome.ok) return { failure: outcome };
     const held = new Map(keys.map((key, i) => [key, recordOf(outcome.results[i])]));
-    // A follower learns of a commit a moment after the leader has served it.
+    // A follower learns of a commit shortly after the leader has served it.
     const longs = [...held.values()].filter((record) => isLong(record?.value));
     for (let waitedMs = 0; waitedMs < CATCH_UP_MS_MAX; waitedMs++) {
       if (longs.every((record) => keyspace.hasApplied(record!) !== false)) break;
@@ -440,11 +508,15 @@ class Lane {
     return new Basis(source, { appliedIndex, timeMs }, isSure);
   }
 
-  /** Notes what this node will apply in a moment, if another one leads. */
+  /**
+   * Caches committed writes until the local follower applies them, so that the next batch need not
+   * wait.
+   */
   #noteWritten({ appliedIndex, timeMs }: Done, tried: Tried): void {
     const state = this.#options.keyspace.applied(this.#partition);
     if (state === undefined || state.appliedIndex >= appliedIndex) return;
-    // Items are not kept here: the next commands wait for them.
+    // Items of large collections are not cached, so later commands wait for the replica to apply
+    // them.
     const changesItems = ({ kind }: TxnOperation) => kind === "edit" || kind === "move";
     if (tried.operations.some(changesItems)) this.#longWrittenAt = appliedIndex;
     const revision: number = appliedIndex;

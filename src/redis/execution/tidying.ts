@@ -1,5 +1,6 @@
-// Takes out what very many members that left a long sorted set at once have left behind (RULES 76): a bounded step with each
-// of the next groups. If this node ends before that is done, the next command that changes the set begins it anew.
+// Incremental garbage collection for large sorted sets. Removing very many members in one command
+// leaves orphaned index entries (invariant: sorted-set-indexes), which are deleted here in bounded
+// steps. If the node stops first, the next command that changes the set restarts the collection.
 
 import { REDIS_ITEMS_CHANGED_MAX } from "../../base/limits.ts";
 import type { Key } from "../../store/types.ts";
@@ -9,7 +10,7 @@ import type { Drafted } from "./read_then_write.ts";
 
 export class Tidying {
   readonly #carryOut: (draft: Draft) => Promise<Drafted>;
-  /** Those that it is at. */
+  /** Keys whose collection is in progress. */
   readonly #keys = new Set<Key>();
 
   constructor(carryOut: (draft: Draft) => Promise<Drafted>) {

@@ -1,5 +1,9 @@
-// What EXEC carries out: all that waited for it, in one step. Commands that map to operations of the store go into the log
-// as they are. If one depends on what keys hold, all are tried together (trial.ts).
+// Executes the queued commands of MULTI/EXEC. If all of them map to store operations, they are
+// submitted as one transaction. If any depends on current values, all are executed optimistically
+// as one unit (see `read_then_write.ts`).
+//
+// A transaction that contains a multi-step command, such as FLUSHALL or KEYS, is not atomic. It is
+// split at those commands, and each part is atomic.
 
 import { assert } from "../../base/assert.ts";
 import type { LogIndex, PartitionId, Revision } from "../../base/ids.ts";
@@ -37,17 +41,20 @@ import {
 } from "../budget.ts";
 import { TimeSlices } from "../../node/time_slices.ts";
 
-/** Keys that WATCH was told. */
+/** Watched keys with the versions that WATCH saw. */
 type Watched = ReadonlyMap<Key, Sight>;
 
-/** To clients of clusters the slot is what keys must share. Throws CommandError. */
+/** Throws CROSSSLOT unless all keys share a hash slot, as cluster mode requires. */
 export function checkSlots(keys: readonly Key[]): void {
   if (keys.length < 2) return;
   const slot = slotOf(keys[0]);
   if (keys.some((key) => slotOf(key) !== slot)) throw new CommandError(CROSS_SLOT);
 }
 
-/** Where keys are that are used together: SEVERAL, if not in one partition; undefined without any. Throws CommandError. */
+/**
+ * Returns the partition of the keys, `SEVERAL` if they span partitions, or undefined if there are
+ * no keys. In cluster mode, throws `CommandError` instead of returning `SEVERAL`.
+ */
 export function placeOf({ client, door }: Call, keys: Iterable<Key>): PartitionId | undefined {
   let partition: PartitionId | undefined;
   for (const key of keys) {
@@ -59,7 +66,10 @@ export function placeOf({ client, door }: Call, keys: Iterable<Key>): PartitionI
   return partition;
 }
 
-/** How keys are now. They may be of several partitions. Throws CommandError if one can't be asked. */
+/**
+ * Reads the current versions of keys in any partitions, for WATCH. Throws `CommandError` if a read
+ * fails.
+ */
 export async function sightsOf(call: Call, keys: readonly Key[]): Promise<Map<Key, Sight>> {
   const { door, client } = call;
   const byPartition = Map.groupBy(keys, (key) => door.service.partitionOf(key));
@@ -78,23 +88,26 @@ export async function sightsOf(call: Call, keys: readonly Key[]): Promise<Map<Ke
 
 // --------------------------------------------------------------------------------------------- EXEC
 
-/** What one command of a transaction comes to: a reply already, or something to do. */
+/** One planned command of a transaction: either a known reply or work to execute. */
 type Step = { readonly reply: Reply; after?(): void } | {
-  /** Present if it needs no look at what keys hold. */
+  /** Store operations, present if the command does not depend on current values. */
   readonly work?: Work;
-  /** Those that its request does not name. */
+  /** Keys that the command uses in addition to those in its arguments. */
   readonly keys: readonly Key[];
   tryOut(dryRun: DryRun): Reply;
 };
 
-/** A command that is carried out by itself, since it goes beyond one partition. */
+/** A multi-step command, which cannot be part of an atomic transaction. */
 type Alone = Extract<Command, { steps: unknown }>;
 
 function stepsOf(call: Call, queued: readonly Queued[]): (Step | Promise<Step>)[] {
   return withBudget(() => queued.map((one) => stepOf(call, one)));
 }
 
-/** Charges the reports of the node, such as INFO and CLIENT LIST, by the text that they generate. */
+/**
+ * Evaluates a keyless command. Reports such as INFO and CLIENT LIST are charged to the budget by
+ * their size.
+ */
 function answerInTransaction(command: Extract<Command, { answer: unknown }>, call: Call): Reply {
   const isReport = ["server", "cluster"].includes(command.group) || command.name === "client|list";
   if (!isReport) return command.answer(call);
@@ -129,19 +142,20 @@ function stepOf(call: Call, { command, words }: Queued): Step | Promise<Step> {
   }
 }
 
-/** A command that fails within EXEC fails alone. */
+/** Converts an error to the reply of one command, without aborting the rest of the transaction. */
 function failedStep(error: unknown): Step {
   if (error instanceof OverBudget) return { reply: error.reply };
   return { reply: errorReply(error) };
 }
 
-/** How EXEC carries out what waited for it. */
+/** Chooses the execution path for the queued commands of an EXEC. */
 export function executionOf(call: Call, queued: readonly Queued[], watched: Watched): PlainManner {
   if (queued.some(({ command }) => "steps" in command)) {
     return { steps: () => executeInParts(call, queued, watched) };
   }
-  // That a key is still absent does not say that nobody has had it meanwhile: the history is asked, after all that this
-  // client has sent before.
+  // An absent key may have been created and deleted since WATCH. Only the watch history shows that,
+  // and it must be read after the client's earlier commands have been applied (invariant:
+  // watch-absent-keys).
   if (watched.values().some(({ revision }) => revision === 0)) {
     return { steps: () => executeTogether(call, queued, watched) };
   }
@@ -154,7 +168,10 @@ export function executionOf(call: Call, queued: readonly Queued[], watched: Watc
     : { draft: () => draftOfAll(call, queued, steps, watched) };
 }
 
-/** Undefined if a command depends on what keys hold, or if there is too much to do for one entry. */
+/**
+ * Merges the steps into one list of store operations. Returns undefined if a command depends on
+ * current values, or if the operations exceed the limit of one request.
+ */
 function workOf(steps: readonly Step[], watched: Watched): Work | undefined {
   const works: (Work | undefined)[] = [];
   for (const step of steps) {
@@ -164,7 +181,7 @@ function workOf(steps: readonly Step[], watched: Watched): Work | undefined {
   const operations = works.flatMap((work) => work?.operations ?? []);
   const onlyReads = operations.every(isRead);
   if (!onlyReads && discardsWhatItReads(operations)) return undefined;
-  // Without anything to commit, one look at everything: at the watched keys, too.
+  // A read-only transaction validates the watched keys by including them in the same read.
   const looks = onlyReads ? [...watched.keys()].map((key) => ({ kind: "get", key }) as const) : [];
   const count = operations.length + looks.length;
   if (count > (onlyReads ? READ_RECORDS_MAX : TXN_OPERATIONS_MAX)) return undefined;
@@ -211,8 +228,8 @@ function revisionsOf(watched: Watched): ReadonlyMap<Key, Revision> {
 }
 
 /**
- * What holds while a key that was absent stays so; undefined if it has been there since, or if the history does not
- * reach so far back.
+ * Returns a comparison that holds while a watched absent key stays absent. Returns undefined if the
+ * key was written after `seenAt`, or if the watch history cannot rule that out.
  */
 async function stillAbsent(
   { door, client }: Call,
@@ -270,7 +287,10 @@ async function draftOfAll(
 
 // --------------------------------------------------------------------------------------------- EXEC in parts
 
-/** With commands that go beyond a partition: each of them by itself, what is between them together. */
+/**
+ * Executes a transaction in parts: each multi-step command alone, and the commands between them
+ * atomically.
+ */
 async function executeInParts(
   call: Call,
   queued: readonly Queued[],
@@ -296,19 +316,22 @@ async function executeInParts(
     } catch (error) {
       reply = errorReply(error);
     }
-    // An error of the whole EXEC would say that nothing was done.
+    // Report errors per command, because an error for the entire EXEC would imply that nothing was
+    // applied.
     for (const one of Array.isArray(reply) ? reply : part.map(() => reply)) committed.add(one);
   }
   return replies;
 }
 
-/** Where the next command stands that is carried out by itself. */
+/**
+ * Returns the index of the next multi-step command at or after `from`, or the length of the queue.
+ */
 function endOfPart(queued: readonly Queued[], from: number): number {
   const end = queued.findIndex(({ command }, i) => i >= from && "steps" in command);
   return end < 0 ? queued.length : end;
 }
 
-/** Carries commands out in one step. */
+/** Executes the commands atomically on the optimistic path. */
 async function executeTogether(
   call: Call,
   queued: readonly Queued[],

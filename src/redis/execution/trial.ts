@@ -1,4 +1,5 @@
-// Commands tried together, in their order, on what keys hold: nothing of it is in the cluster yet.
+// Speculative execution of a batch of commands, in order, on one shared overlay. It produces the
+// replies and the transaction to commit, and does not modify the store.
 
 import {
   REDIS_TRY_MS_MAX,
@@ -22,21 +23,27 @@ import { ErrorReply, type Reply } from "../protocol/reply.ts";
 import { DryRun, type DryRunLimits, Impossible } from "./dry_run.ts";
 import { checkReplySize, OverBudget, spentFraction, withBudget } from "../budget.ts";
 
-/** What the first drafts of a group come to. */
+/** Result of executing a prefix of a batch. */
 export interface Tried {
   readonly replies: readonly Reply[];
-  /** What is left to commit, if nothing that was looked at has changed. */
+  /** Write set, to be committed if `compares` hold. */
   readonly operations: readonly TxnOperation[];
   readonly compares: readonly TxnCompare[];
-  /** Sorted sets to be tidied then. */
+  /** Sorted sets that need garbage collection after the commit. */
   readonly untidy: readonly Key[];
-  /** Call it when that has been done, in the entry of this index if there was anything to do. */
+  /**
+   * Runs the deferred side effects. Call it after the commit, with the entry's index if there were
+   * writes.
+   */
   done(appliedIndex: LogIndex): void;
-  /** What the changed keys hold then, but for their revisions. */
+  /** Returns the records of the written keys after the commit, with placeholder revisions. */
   written(timeMs: PartitionTimeMs): ReadonlyMap<Key, RecordView | undefined>;
 }
 
-/** Why the first `count` drafts of a group can't be done together. If it is one, that is the reply to it. */
+/**
+ * Reason why the first `count` commands cannot run as one batch. If `count` is 1, `reply` is that
+ * command's reply.
+ */
 export interface Untogether {
   readonly count: number;
   readonly reply: ErrorReply;
@@ -47,14 +54,14 @@ export const TOO_MANY_KEYS = new ErrorReply(
     "nothing was done",
 );
 const TOO_LARGE = new ErrorReply("ERR the transaction would write too much; nothing was done");
-/** What stands beside the key of a comparison, and beside key and value of an operation, in an entry. */
+/** Estimated encoding overhead in a log entry, per comparison and per operation. */
 const COMPARE_OVERHEAD_BYTES = 16;
 const OPERATION_OVERHEAD_BYTES = 64;
 
-/** The part of the budget after which no further draft joins a group. */
+/** Fraction of the work budget after which no further command joins a batch. */
 const GROUP_BUDGET_FRACTION = 0.25;
 
-/** Keys whose records are needed to try the first `count` drafts of a group. */
+/** Keys that must be fetched before the first `count` commands can be executed. */
 export interface Lacking {
   readonly count: number;
   readonly missing: ReadonlySet<Key>;
@@ -64,13 +71,16 @@ export interface TrialOptions extends DryRunLimits {
   readonly clock: Clock;
 }
 
-/** Tries drafts until they fill an entry, or a turn of the event loop (RULES 67); or says which keys they lack. */
+/**
+ * Executes commands until they fill a log entry or have run for `REDIS_TRY_MS_MAX` (invariant:
+ * bounded-speculation).
+ */
 export function tryTogether(
   group: readonly Draft[],
   basis: Basis,
   options: TrialOptions,
 ): Tried | Untogether | Lacking {
-  // If a group exceeds the budget, it is split until the draft that is to blame runs alone.
+  // If a batch exceeds the budget, the caller bisects it until the expensive command runs alone.
   return withBudget(() => tryWithinBudget(group, basis, options));
 }
 
@@ -95,7 +105,8 @@ function tryWithinBudget(
         checkReplySize(reply);
         replies.push(reply);
       } catch (error) {
-        // The others are tried all the same, to learn of their keys: each look at more takes its time.
+        // Continue with the other commands to discover their keys too, since each fetch costs a
+        // round trip.
         if (error instanceof Unread) { for (const key of error.keys) missing.add(key); }
         else if (missing.size === 0) throw error;
       }
@@ -119,7 +130,8 @@ function tryWithinBudget(
     if (error instanceof Impossible || error instanceof OverBudget) {
       return { count, reply: error.reply };
     }
-    // A fault of this program. Other clients' commands are in the same group, and go on without the one that fails.
+    // This is a bug in the server. The batch contains other clients' commands, which continue
+    // without the failing one.
     const reply = new ErrorReply(`ERR the command failed, and nothing was done: ${error}`);
     return { count, reply };
   } finally {
@@ -127,7 +139,7 @@ function tryWithinBudget(
   }
 }
 
-/** Why they are too much for one entry; undefined if they aren't. */
+/** Returns an error if the transaction exceeds the limits of one log entry. */
 function excessOf(
   operations: readonly TxnOperation[],
   compares: readonly TxnCompare[],

@@ -1,4 +1,5 @@
-// A request as people type it: words in one line, quoted where they have spaces or unusual bytes in them.
+// Parser for inline commands, as typed into telnet: space-separated arguments on one line, with
+// optional quoting and escapes.
 
 const ESCAPES: Readonly<Record<string, string>> = {
   n: "\n",
@@ -10,7 +11,10 @@ const ESCAPES: Readonly<Record<string, string>> = {
 const SPACE = /[\0\t\n\v\f\r ]/;
 const HEX_ESCAPE = /^\\x([0-9a-fA-F]{2})/;
 
-/** The words of a line, one character per byte; undefined if a quote is not closed, or not followed by a space. */
+/**
+ * Splits a line into latin1 arguments. Returns undefined if a quote is unclosed or not followed by
+ * a space.
+ */
 export function wordsOf(line: string): string[] | undefined {
   const words: string[] = [];
   let at = 0;
@@ -36,7 +40,7 @@ export function wordsOf(line: string): string[] | undefined {
 
 interface Quoted {
   readonly text: string;
-  /** After the closing quote. */
+  /** Index after the closing quote. */
   readonly end: number;
 }
 

@@ -1,5 +1,5 @@
-// The replies of commands, independent of the protocol version that encodes them
-// (reply_encoder.ts). Text is latin1, one character per byte, as everywhere in the store.
+// Reply types, independent of the RESP version that `reply_encoder.ts` encodes them in. Strings are
+// latin1, one character per byte, as everywhere in the store.
 
 /** Versions of the protocol that a client may choose. */
 export type RespVersion = 2 | 3;
@@ -9,49 +9,49 @@ export class Status {
   constructor(readonly text: string) {}
 }
 
-/** An error line. Its first word is a code that clients go by. */
+/** An error line. Its first word is the error code. */
 export class ErrorReply {
   constructor(readonly text: string) {}
 }
 
-/** Pairs. RESP2 has them in a flat list. */
+/** A map. RESP2 encodes it as a flat array. */
 export class MapReply {
   constructor(readonly pairs: readonly (readonly [key: Reply, value: Reply])[]) {}
 }
 
-/** Pairs that keep their order, each a list of two. RESP2 has them in a flat list. */
+/** An ordered array of two-element arrays. RESP2 encodes it as a flat array. */
 export class PairsReply {
   constructor(readonly pairs: readonly (readonly [Reply, Reply])[]) {}
 }
 
-/** What each of some keys has. RESP2 has it in a list of pairs. */
+/** A map from key to value. RESP2 encodes it as an array of pairs. */
 export class KeyedReply {
   constructor(readonly pairs: readonly (readonly [key: string, value: Reply])[]) {}
 }
 
-/** Members without an order. RESP2 has them in a list. */
+/** An unordered set. RESP2 encodes it as an array. */
 export class SetReply {
   constructor(readonly members: readonly Reply[]) {}
 }
 
-/** A number with a fraction, as Redis writes it. RESP2 has it as a string. */
+/** A floating-point number in Redis's formatting. RESP2 encodes it as a bulk string. */
 export class DoubleReply {
   constructor(readonly text: string) {}
 }
 
-/** Text for people. RESP2 has it as a string. */
+/** A verbatim string for human readers. RESP2 encodes it as a bulk string. */
 export class TextReply {
   constructor(readonly text: string) {}
 }
 
-/** What comes without being asked for. RESP2 has it as a list. */
+/** An out-of-band push message. RESP2 encodes it as an array. */
 export class PushReply {
   constructor(readonly items: readonly Reply[]) {}
 }
 
-/** As another node has written it, for the same version of the protocol. */
+/** A reply that another node has already encoded in the client's RESP version. */
 export class WrittenReply {
-  /** `isNothing`: what it says is that there is nothing. */
+  /** `isNothing` is true if the encoded reply is nil. */
   constructor(readonly text: string, readonly isNothing: boolean) {}
 }
 
@@ -60,10 +60,12 @@ export class DeferredString {
   constructor(readonly length: number, readonly read: () => string) {}
 }
 
-/** A missing list, as of an EXEC that was called off; RESP2 tells it from a missing string. */
+/**
+ * The null array, as returned by an aborted EXEC. RESP2 distinguishes it from the null bulk string.
+ */
 export const NO_LIST = Symbol("no list");
 
-/** Strings are of bytes, numbers whole; null is a missing string. */
+/** Any reply. Strings hold bytes, numbers are integers, and null is the null bulk string. */
 export type Reply =
   | string
   | number
@@ -84,7 +86,9 @@ export type Reply =
   | DeferredString
   | WrittenReply;
 
-/** Is not written: the answer was pushed already. */
+/**
+ * Placeholder that encodes to nothing, for commands that have already sent their reply as a push.
+ */
 export const NOTHING = Symbol("nothing");
 export const OK = new Status("OK");
 export const QUEUED = new Status("QUEUED");

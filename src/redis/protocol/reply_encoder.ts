@@ -163,12 +163,12 @@ class TextSink implements Sink {
   }
 }
 
-/** The RESP2 sizes of long replies, which are asked for several times on their way out. */
+/** Cached RESP2 sizes of large replies, which are measured several times before they are sent. */
 const knownSizes = new WeakMap<object, number>();
 
 /**
  * Returns the encoded size of a reply in bytes. Stops counting once it exceeds `sizeBytesMax`.
- * `onElements` is told of the elements of an aggregate as they are counted, and may throw.
+ * `onElements` receives the element counts of an aggregate as counting proceeds, and may throw.
  */
 export function measureReply(
   reply: Reply,
@@ -193,7 +193,7 @@ export function measureReply(
   return sink.length;
 }
 
-/** Encodes a whole reply at once. */
+/** Encodes a complete reply as one string. */
 export function replyText(reply: Reply, resp: RespVersion): string {
   const sink = new TextSink();
   encode(reply, resp, sink, Infinity);

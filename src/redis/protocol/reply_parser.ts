@@ -1,18 +1,19 @@
-// Replies as a client reads them: for what speaks to a Redis server, such as the import of one's keys, and for tests.
+// Incremental client-side parser for RESP2 and RESP3 replies, used by the Redis importer and by
+// tests.
 
 import { latin1FromRange } from "../../base/bytes.ts";
 
-/** An error that the server answered. */
+/** An error reply from the server. */
 export class ServerError extends Error {
   override name = "ServerError";
 }
 
-/** What was not asked for, such as a message of a channel. */
+/** An out-of-band push, such as a Pub/Sub message. */
 export class Push {
   constructor(readonly items: readonly Received[]) {}
 }
 
-/** Strings of bytes, one character per byte. Whole numbers beyond 2^53 are big ones. */
+/** A parsed reply. Strings are latin1. Integers outside the safe range are bigints. */
 export type Received =
   | string
   | number
@@ -26,16 +27,16 @@ export type Received =
 
 const CR = 13;
 
-/** The server does not speak the protocol. */
+/** Thrown when the input is not valid RESP. */
 export class ReplyFormatError extends Error {
   override name = "ReplyFormatError";
 }
 
-/** Lists in lists; no server nests them as deep. */
+/** Maximum nesting of aggregates, far more than any server produces. */
 const DEPTH_MAX = 100;
 const LENGTH_MAX = 2 ** 31;
 
-/** Throws ReplyFormatError, as below. */
+/** Parses an integer. Throws `ReplyFormatError`. */
 function integerOf(text: string): number | bigint {
   if (!/^[+-]?\d{1,400}$/.test(text)) {
     throw new ReplyFormatError(`Cannot read a number: got ${JSON.stringify(text.slice(0, 40))}`);
@@ -53,10 +54,10 @@ function lengthOf(text: string): number {
 export class ReplyParser {
   #held = new Uint8Array(0);
   #at = 0;
-  /** Lists around what is being read. */
+  /** Current nesting depth. */
   #depth = 0;
 
-  /** Takes bytes over; returns all replies that are whole now. Throws ReplyFormatError. */
+  /** Appends bytes and returns all replies that are now complete. Throws `ReplyFormatError`. */
   take(bytes: Uint8Array): Received[] {
     const left = this.#held.length - this.#at;
     const held = new Uint8Array(left + bytes.length);
@@ -77,7 +78,7 @@ export class ReplyParser {
     }
   }
 
-  /** The text up to the next line end, which is taken off; undefined if it has not come. */
+  /** Consumes and returns the next line, or returns undefined if it is incomplete. */
   #line(): string | undefined {
     const end = this.#held.indexOf(CR, this.#at);
     if (end < 0 || end + 2 > this.#held.length) return undefined;
@@ -86,7 +87,7 @@ export class ReplyParser {
     return line;
   }
 
-  /** The next reply; undefined if not all of it has come. */
+  /** Parses the next reply, or returns undefined if it is incomplete. */
   #reply(): Received | undefined {
     const line = this.#line();
     if (line === undefined) return undefined;

@@ -1,5 +1,6 @@
-// Bytes from a client -> requests. Takes them as they come, cut anywhere; holds what is not whole yet, and never more
-// than one request may have. Limits and error texts are those of Redis 7.0, but for the length of a whole request.
+// Incremental parser for RESP requests. Input may be split at any byte, and buffering is bounded by
+// the request size limit. Limits and error texts are those of Redis 7.0, except for the limit on a
+// request's total size.
 
 import { latin1FromRange } from "../../base/bytes.ts";
 import {
@@ -12,13 +13,19 @@ import { wordsOf } from "./inline_request.ts";
 
 /** A command and its arguments. */
 export interface Request {
-  /** One at least, one character per byte. */
+  /** Command name and arguments as latin1 strings. Never empty. */
   readonly words: readonly string[];
-  /** Longer than a request may be. Some of its words are empty or missing, so it can't be carried out. */
+  /**
+   * Whether the request exceeded the size limit. Arguments were then dropped, so it must not be
+   * executed.
+   */
   readonly tooLong: boolean;
 }
 
-/** The client does not speak the protocol: where its next request begins can't be known. */
+/**
+ * Thrown on invalid input. The connection cannot continue, because the start of the next request is
+ * unknown.
+ */
 export class ProtocolError extends Error {
   override name = "ProtocolError";
 }
@@ -29,51 +36,51 @@ const MINUS = 45;
 const ZERO = 48;
 const STAR = 42;
 const DOLLAR = 36;
-/** Bytes of `\r\n`. */
+/** Length of `\r\n`. */
 const LINE_END = 2;
 
 const WORDS_MAX = 2 ** 31 - 1;
 const WORD_SIZE_BYTES_MAX = 512 * 1024 * 1024;
-/** Before a client has authenticated. */
+/** Limits for clients that have not authenticated. */
 const STRANGER_WORDS_MAX = 10;
 const STRANGER_WORD_SIZE_BYTES_MAX = 16 * 1024;
-/** What a word counts beside its bytes: a million empty ones take memory, too. */
+/** Size charged per argument in addition to its bytes, because empty arguments also use memory. */
 const WORD_OVERHEAD_BYTES = 32;
-/** Room that a read gets at least. */
+/** Minimum free buffer space offered to a read. */
 const ROOM_SIZE_BYTES_MIN = 1024;
 
-/** What a line says where a number is expected; undefined as long as its end has not come. */
+/** A parsed length line; undefined while the line is incomplete. */
 type Counted = number | "invalid" | undefined;
 
 export class RequestParser {
-  /** Whether the client still has to authenticate: it may not send much until then. */
+  /** Whether the client has yet to authenticate, in which case lower limits apply. */
   isStranger = false;
   #buffer = new Uint8Array(REDIS_READ_SIZE_BYTES_MIN);
-  /** What was not parsed yet is [start, end) of the buffer. */
+  /** Unparsed input occupies [start, end) of the buffer. */
   #start = 0;
   #end = 0;
-  /** Grows with what the client sends at a time. */
+  /** Read size, which adapts to how much the client sends at a time. */
   #readSizeBytes = REDIS_READ_SIZE_BYTES_MIN;
 
-  // The request under way.
+  // State of the request being parsed.
   #words: string[] = [];
   #wordsMissing = 0;
   #sizeBytes = 0;
-  /** Length of the word that comes next, once its header was read. */
+  /** Length of the next argument, once its header has been read. */
   #wordLength: number | undefined;
-  /** Bytes still to come of a word that there was no room for. */
+  /** Bytes that remain to be discarded from an argument of an oversized request. */
   #skipped = 0;
 
-  /** Of the request that is not whole yet. */
+  /** Bytes buffered for incomplete requests. */
   get heldBytes(): number {
     const wordsBytes = this.#isTooLong ? 0 : this.#sizeBytes - (this.#wordLength ?? 0);
     return wordsBytes + this.#end - this.#start;
   }
 
-  /** Where the next bytes are to be written; never empty. */
+  /** Returns the free buffer space for the next read. It is never empty. */
   room(): Uint8Array {
     const held = this.#end - this.#start;
-    // Room grows only with the bytes that have come: a client can announce any length.
+    // Grow only in proportion to the bytes received, because a client can announce any length.
     const announced = Math.min((this.#wordLength ?? 0) + LINE_END, 2 * held);
     const wanted = Math.max(this.#readSizeBytes, held + ROOM_SIZE_BYTES_MIN, announced);
     const { length } = this.#buffer;
@@ -88,7 +95,7 @@ export class RequestParser {
     return this.#buffer.subarray(this.#end);
   }
 
-  /** `count` bytes were written to the room. */
+  /** Records that `count` bytes were written to the space returned by `room`. */
   filled(count: number): void {
     this.#end += count;
     if (this.#end === this.#buffer.length) {
@@ -98,7 +105,7 @@ export class RequestParser {
     }
   }
 
-  /** The next request, if all of it is there. Throws ProtocolError. */
+  /** Returns the next complete request, if any. Throws `ProtocolError`. */
   next(): Request | undefined {
     for (;;) {
       if (this.#wordsMissing === 0) {
@@ -133,7 +140,7 @@ export class RequestParser {
     return this.#sizeBytes > REDIS_REQUEST_SIZE_BYTES_MAX;
   }
 
-  /** Whether the next word was there to its end. */
+  /** Consumes the next argument. Returns false if it is incomplete. */
   #takeWord(): boolean {
     if (this.#skipped > 0) return this.#skip();
     if (this.#wordLength === undefined) {
@@ -176,7 +183,7 @@ export class RequestParser {
     return true;
   }
 
-  /** The number in a line `*N` or `$N`, which is taken off if it is whole. */
+  /** Parses a `*N` or `$N` line, and consumes it if it is complete. */
   #count(what: "mbulk" | "bulk"): Counted {
     const buffer = this.#buffer;
     let at = this.#start + 1;
@@ -202,7 +209,7 @@ export class RequestParser {
     return isNegative ? -value : value;
   }
 
-  /** A line's words; undefined as long as its end has not come. */
+  /** Parses an inline command. Returns undefined while the line is incomplete. */
   #inlineWords(): string[] | undefined {
     const held = this.#buffer.subarray(this.#start, this.#end);
     const length = held.indexOf(LF);

@@ -1,5 +1,5 @@
-// What happens to the cluster's keys, told at this node as it happens: read from the watch history, one reader a partition
-// however many want to know.
+// Change feed of all keys in the cluster, for keyspace notifications and client tracking. It tails
+// the watch history with one reader per partition, shared by all listeners on this node.
 
 import type { PartitionId } from "../../base/ids.ts";
 import type { NodeService } from "../../node/service.ts";
@@ -12,14 +12,17 @@ export interface ChangesOptions extends FollowerOptions {
   readonly service: Pick<NodeService, "dataPartitions" | "readMany" | "events">;
 }
 
-/** *Contract:* every change after {@linkcode Changes.follow} has resolved is told, or that some are not. */
+/**
+ * Once {@linkcode Changes.follow} has resolved, a listener receives every change, or a call to
+ * `missed`.
+ */
 export interface ChangeListener {
   changed(event: WatchEvent): void;
-  /** Changes were missed: the history is bounded. */
+  /** Reports that changes were lost because the bounded history no longer contains them. */
   missed(): void;
 }
 
-/** Those who want to know of one partition, and its reader while there are any. */
+/** The listeners of one partition, and a history reader that runs while there are any. */
 class Feed {
   readonly #partition: PartitionId;
   readonly #options: ChangesOptions;
@@ -53,7 +56,7 @@ class Feed {
       filter: ALL_KEYS,
       keys: [],
       began: () => {
-        // Told from here on only: what clients read before is not followed.
+        // A second call means that the reader restarted after a gap in the history.
         if (hasBegun) { for (const listener of this.#listeners) listener.missed(); }
         hasBegun = true;
         begun.resolve();
@@ -76,7 +79,9 @@ export class Changes {
     this.#options = options;
   }
 
-  /** Tells of all keys from now on, until `forget`. A partition that can't be reached is waited for. */
+  /**
+   * Subscribes a listener to all keys until `forget` is called. Waits for unreachable partitions.
+   */
   async follow(listener: ChangeListener): Promise<void> {
     const partitions = this.#options.service.dataPartitions();
     await Promise.all(partitions.map((partition) => this.#feedOf(partition).add(listener)));

@@ -20,7 +20,7 @@ function parseKeyspaceName(name: string): Key | undefined {
   return match === null ? undefined : prefixOfDatabase(Number(match[1])) + match[2];
 }
 
-/** Reports whether the name belongs to the principal alone, so that PUBSUB may show it. */
+/** Returns whether the name is within the principal's prefixes, so that PUBSUB may list it. */
 export function ownsName(principal: Principal | undefined, name: string): boolean {
   if (principal === undefined || allowsKey(principal, name)) return true;
   const key = parseKeyspaceName(name);

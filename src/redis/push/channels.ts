@@ -1,6 +1,6 @@
-// Publish and subscribe: which connections of this node listen to which channels, and what the nodes tell each other. A
-// message reaches each client once at most, as with Redis: one that is away, or reads too slowly, does not get it
-// later.
+// Cluster-wide Pub/Sub: this node's subscriptions, and the messages that nodes broadcast to each
+// other. Delivery is at most once, as in Redis. Nothing is replayed to a client that was
+// disconnected or too slow.
 
 import { BytesReader, BytesWriter } from "../../base/codec.ts";
 import type { Key } from "../../store/types.ts";
@@ -15,38 +15,41 @@ import {
 } from "../../base/limits.ts";
 import { CommandError } from "../commands/command.ts";
 
-/** How a client listens: to a channel, to all whose names match, or to a channel of a cluster's own kind. */
+/** Kind of subscription: SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE. */
 export type Listening = "channel" | "pattern" | "shard";
 
-/** What the node offers to reach the others. */
+/** Broadcast transport to the other nodes. */
 export interface Broadcasting {
-  /** Resolves with what the nodes in reach say to the message. */
+  /** Sends a message to all reachable peers and resolves with their responses. */
   ask(message: Uint8Array): Promise<readonly unknown[]>;
-  /** `listener` returns what is said to a message. */
+  /** Registers the handler of incoming messages. Its return value is the response. */
   listen(listener: (message: Uint8Array) => unknown): void;
 }
 
-/** How what goes to other nodes begins. Earlier versions take a question for a message to a channel without a name. */
+/**
+ * First byte of a broadcast. Older versions treat a query as a message to the channel with the
+ * empty name.
+ */
 const enum Kind {
   Message = 0,
   ShardMessage = 1,
   Question = 2,
 }
 
-/** What one node tells of its clients. */
+/** A query to another node. Sent as JSON: do not rename the properties. */
 type Question =
-  /** How many listen to each of these names. */
+  /** Requests the subscriber count of each name. */
   | { readonly counts: Listening; readonly names: readonly string[] }
-  /** Names that clients listen to. */
+  /** Requests the names that have subscribers. */
   | { readonly names: Listening }
-  /** What nodes keep alike, and what they answer is theirs. */
+  /** Exchanges a shared setting. The response is the receiver's value. */
   | { readonly exchange: unknown };
 
-/** Channels of which it is remembered how many listen elsewhere. */
+/** Maximum number of channels whose remote subscriber count is cached. */
 const REMEMBERED_MAX = 10_000;
 
 interface Audience {
-  /** Present for a pattern. */
+  /** Compiled matcher, present for a pattern. */
   readonly matches: BoundedMatcher | undefined;
   readonly clients: Set<Client>;
 }
@@ -59,11 +62,14 @@ export class Channels {
     shard: new Map(),
   };
 
-  /** Called when a name gets its first listener here, and when it loses its last one. */
+  /** Callback invoked when a name gains its first local subscriber or loses its last. */
   onAudience: (how: Listening, name: string, change: 1 | -1) => void = () => {};
-  /** Takes what another node keeps, and returns what this one does. */
+  /** Callback that receives another node's shared setting and returns this node's. */
   onExchange: (given: unknown) => unknown = () => null;
-  /** How many clients of other nodes got the last message to a channel: for those who can't wait to be told. */
+  /**
+   * Number of remote clients that received each channel's last message. It serves as an estimate
+   * where PUBLISH must reply synchronously.
+   */
   readonly #elsewhere = new Map<string, number>();
 
   #patternBytes = 0;
@@ -94,7 +100,9 @@ export class Channels {
     client.listening[how].add(name);
   }
 
-  /** Compiles a new pattern. Throws CommandError if the node has no room for it. */
+  /**
+   * Compiles a new pattern. Throws `CommandError` if the node's pattern limits would be exceeded.
+   */
   #addPattern(pattern: string): BoundedMatcher {
     const sizeBytes = this.#patternBytes + pattern.length;
     if (
@@ -110,7 +118,10 @@ export class Channels {
     return matches;
   }
 
-  /** Each pattern's equal share of one message's work: a slow pattern takes nothing from the others. */
+  /**
+   * Work budget per pattern and message. Shares are equal, so a slow pattern cannot starve the
+   * others.
+   */
   get #unitsPerPattern(): number {
     return REDIS_WORK_UNITS_MAX / 2 / this.#audiences.pattern.size;
   }
@@ -125,14 +136,14 @@ export class Channels {
     client.listening[how].delete(name);
   }
 
-  /** The client is gone, or begins anew. */
+  /** Removes all subscriptions of a client, on disconnect or RESET. */
   leave(client: Client): void {
     for (const how of ["channel", "pattern", "shard"] as const) {
       for (const name of [...client.listening[how]]) this.unsubscribe(client, how, name);
     }
   }
 
-  /** Sends a message to all clients that listen, whichever node they are at; resolves with their number. */
+  /** Publishes a message on all reachable nodes. Resolves with the number of recipients. */
   async publish(isShard: boolean, channel: string, message: string): Promise<number> {
     const asked = this.#ask(isShard ? Kind.ShardMessage : Kind.Message, channel, message);
     const here = this.#deliver(isShard, channel, message);
@@ -161,7 +172,7 @@ export class Channels {
     this.#deliver(false, channel, message, key, isMeant);
   }
 
-  /** How many get the message. */
+  /** Delivers a message to local subscribers and returns their number. */
   #deliver(
     isShard: boolean,
     channel: string,
@@ -188,7 +199,7 @@ export class Channels {
     return count;
   }
 
-  /** How many clients would get a message, as far as it is known here. */
+  /** Estimates the number of recipients from local subscriptions and the cached remote count. */
   listeners(isShard: boolean, channel: string): number {
     let count = this.#countOf(isShard ? "shard" : "channel", channel) +
       (this.#elsewhere.get(nameIn(isShard, channel)) ?? 0);
@@ -203,7 +214,7 @@ export class Channels {
     return this.#audiences[how].get(name)?.clients.size ?? 0;
   }
 
-  // ------------------------------------------------------------------------------------------- questions
+  // ---------------------------------------------------------------------------- queries
 
   #answerTo(question: Question): unknown {
     if ("exchange" in question) return this.onExchange(question.exchange);
@@ -212,7 +223,7 @@ export class Channels {
       : [...this.#audiences[question.names].keys()];
   }
 
-  /** Gives the other nodes what this one keeps; resolves with what they do. */
+  /** Sends this node's shared setting to the other nodes and resolves with theirs. */
   exchange(given: unknown): Promise<readonly unknown[]> {
     return this.#question({ exchange: given });
   }
@@ -221,22 +232,22 @@ export class Channels {
     return this.#ask(Kind.Question, "", JSON.stringify(question));
   }
 
-  /** What all nodes in reach say, this one among them. */
+  /** Returns the responses of all reachable nodes, including this one. */
   async #askAll(question: Question): Promise<readonly unknown[]> {
     return [this.#answerTo(question), ...await this.#question(question)];
   }
 
-  /** Channels or patterns that clients listen to, at this node only. */
+  /** Returns the channels or patterns that have subscribers on this node. */
   ownNames(how: Listening): string[] {
     return [...this.#audiences[how].keys()];
   }
 
-  /** The same at all nodes. */
+  /** Returns the channels or patterns that have subscribers on any reachable node. */
   async names(how: Listening): Promise<string[]> {
     return [...new Set((await this.#askAll({ names: how })).flat() as string[])];
   }
 
-  /** How many clients of all nodes listen to just these names. */
+  /** Returns the cluster-wide subscriber count of each name, by exact match. */
   async counts(how: Listening, names: readonly string[]): Promise<number[]> {
     const answers = await this.#askAll({ counts: how, names }) as number[][];
     return names.map((_, i) => answers.reduce((sum, counts) => sum + counts[i], 0));

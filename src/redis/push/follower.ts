@@ -1,4 +1,4 @@
-// Reads a partition's watch history from now on, one look after the other.
+// Tails a partition's watch history by long polling, starting at its current applied index.
 
 import type { PartitionId } from "../../base/ids.ts";
 import type { NodeService, PendingEvents } from "../../node/service.ts";
@@ -6,7 +6,7 @@ import type { Clock } from "../../platform/ports.ts";
 import { type WatchPosition, WHOLE_REVISION } from "../../store/mod.ts";
 import type { Key, RecordView, WatchEvent, WatchFilter } from "../../store/types.ts";
 
-/** After a read or a look at the history that failed. */
+/** Delay before a failed read or poll is retried. */
 const RETRY_MS = 100;
 
 export interface FollowerOptions {
@@ -18,9 +18,12 @@ export interface FollowerOptions {
 export interface Followed {
   readonly partition: PartitionId;
   readonly filter: WatchFilter;
-  /** Keys whose records are to be known where it begins. */
+  /** Keys whose records are read at the starting position and passed to `began`. */
   readonly keys: readonly Key[];
-  /** From here on changes are told. Comes again if the history, which is bounded, has lost some: `keys` hold this now. */
+  /**
+   * Receives the records of `keys` at the starting position. Called again whenever the reader
+   * restarts because the bounded history has dropped events.
+   */
   began(records: readonly (RecordView | undefined)[]): void;
   changed(events: readonly WatchEvent[]): void;
 }
@@ -37,14 +40,14 @@ export class Follower {
     void this.#read();
   }
 
-  /** Nothing is told any more. */
+  /** Stops the reader. No callback is invoked afterwards. */
   end(): void {
     this.#isOver = true;
-    // It may never answer then.
+    // A cancelled poll may never resolve.
     this.#pending?.cancel();
   }
 
-  /** Never rejects. */
+  /** Runs the polling loop. Never rejects. */
   async #read(): Promise<void> {
     const { service, requestTimeoutMs: timeoutMs } = this.#options;
     const { partition, filter, keys } = this.#followed;

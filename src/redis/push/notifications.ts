@@ -1,5 +1,6 @@
-// Keyspace notifications: what happens to keys as messages on channels, `__keyspace@0__:KEY` and `__keyevent@0__:EVENT`. Made
-// of the watch history, which knows what a key holds then, but not by which command.
+// Keyspace notifications on the channels `__keyspace@0__:KEY` and `__keyevent@0__:EVENT`. They are
+// derived from the watch history, which records a key's new value but not the command, so event
+// names depend only on the value's type.
 
 import type { Clock } from "../../platform/ports.ts";
 import type { WatchEvent } from "../../store/types.ts";
@@ -10,11 +11,11 @@ import { nameOfKey } from "../databases.ts";
 import { prefixOf } from "../patterns.ts";
 import { kindOf } from "../structures/structure.ts";
 
-/** Kinds of events in the order in which Redis has them; `A` stands for those before `n`. */
+/** Event classes that `A` stands for, in Redis's order. `REST` has the remaining flags. */
 const CLASSES = "g$lshzxetd";
 const REST = "nKEm";
 
-/** What a change of a key is called, by what it holds now: the event's class and its name. */
+/** Event class and event name for a write, by the type of the new value. */
 const NAMES = {
   string: ["$", "set"],
   list: ["l", "rpush"],
@@ -24,7 +25,10 @@ const NAMES = {
   stream: ["t", "xadd"],
 } as const;
 
-/** The setting `notify-keyspace-events` as Redis writes it; undefined if a letter means nothing. */
+/**
+ * Normalizes a `notify-keyspace-events` value as Redis does. Returns undefined if a flag is
+ * unknown.
+ */
 export function eventFlagsOf(text: string): string | undefined {
   if (!/^[Ag$lshzxeKEtmdn]*$/.test(text)) return undefined;
   const has = (flag: string) => text.includes(flag) || CLASSES.includes(flag) && text.includes("A");
@@ -32,12 +36,15 @@ export function eventFlagsOf(text: string): string | undefined {
   return (all ? "A" : [...CLASSES].filter(has).join("")) + [...REST].filter(has).join("");
 }
 
-/** Whether the name is that of such channels, and not just one that also fits them. */
+/**
+ * Returns whether a name explicitly targets notification channels, unlike a broad pattern such as
+ * `*`.
+ */
 function isMeant(name: string): boolean {
   return name.startsWith(NOTIFICATION_PREFIX);
 }
 
-/** The cluster's setting: the latest one counts at all nodes. */
+/** The cluster-wide setting, merged by last-writer-wins on wall-clock time. */
 interface Setting {
   readonly flags: string;
   readonly atMs: number;
@@ -48,7 +55,10 @@ export class Notifications {
   readonly #channels: Channels;
   readonly #clock: Clock;
   #setting: Setting = { flags: "", atMs: 0 };
-  /** How many names clients listen to that are meant, and how many others that fit. */
+  /**
+   * Number of subscribed names that explicitly target notifications, and of broader patterns that
+   * may match.
+   */
   readonly #audiences = { meant: 0, others: 0 };
   #following: Promise<void> | undefined;
 
@@ -60,7 +70,7 @@ export class Notifications {
     channels.onExchange = (setting) => this.#adopt(setting as Setting);
   }
 
-  /** As Redis writes it. Empty: who listens to just these channels is told all the same. */
+  /** Normalized flags. Even if they are empty, explicit subscribers receive notifications. */
   get flags(): string {
     return this.#setting.flags;
   }
@@ -79,7 +89,10 @@ export class Notifications {
     return this.#setting;
   }
 
-  /** Resolves once no change is missed by those who listen by now; undefined if none has to be told. */
+  /**
+   * Promise that resolves once current subscribers will receive every change; undefined if no feed
+   * is needed.
+   */
   get ready(): Promise<void> | undefined {
     return this.#following;
   }
@@ -113,7 +126,7 @@ export class Notifications {
   }
 
   missed(): void {
-    // As with all messages: what a client could not be told in time is lost.
+    // Pub/Sub delivery is at most once, so missed notifications are dropped.
   }
 
   changed(

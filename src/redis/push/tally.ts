@@ -1,6 +1,6 @@
-// What the door has done, counted for INFO.
+// Counters and rates of the Redis frontend, reported by INFO.
 
-/** Rates are averages over at least as long. */
+/** Minimum interval over which rates are averaged. */
 const RATE_OVER_MS = 1000;
 
 const NOTHING = {
@@ -8,7 +8,7 @@ const NOTHING = {
   commands: 0,
   readBytes: 0,
   writtenBytes: 0,
-  /** Keys that commands looked for to read them, and found; or not. */
+  /** Key lookups by read commands that found the key (`hits`) or did not (`misses`). */
   hits: 0,
   misses: 0,
 };
@@ -16,7 +16,7 @@ const NOTHING = {
 type Counts = typeof NOTHING;
 
 export class Tally {
-  /** The most memory that INFO has seen in use. */
+  /** Highest memory usage that INFO has observed. */
   peakBytes = 0;
   #counts: Counts = { ...NOTHING };
   #before: { readonly atMs: number; readonly counts: Counts };
@@ -30,7 +30,9 @@ export class Tally {
     return this.#counts;
   }
 
-  /** Since the last call, or the one before it if that was just now. */
+  /**
+   * Returns the rates since the last sample, or the previous rates if that sample is too recent.
+   */
   perSecond(nowMs: number): Counts {
     const { atMs, counts } = this.#before;
     const seconds = (nowMs - atMs) / 1000;
@@ -43,7 +45,7 @@ export class Tally {
     return this.#perSecond;
   }
 
-  /** Begins anew. */
+  /** Resets the counters. */
   reset(nowMs: number): void {
     this.#counts = { ...NOTHING };
     this.#before = { atMs: nowMs, counts: NOTHING };

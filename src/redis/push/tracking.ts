@@ -1,5 +1,6 @@
-// Caches at clients: who has read which keys, or wants to know of which, and is told when they change. A client is told once
-// of a key that it has read; reading it again begins anew.
+// Server side of client-side caching (CLIENT TRACKING). It records which clients have read which
+// keys or follow which prefixes, and sends invalidation messages on changes. Outside BCAST mode, a
+// client gets one invalidation per key and must read the key again to get another.
 
 import { allowsKey } from "../../auth/mod.ts";
 import { REDIS_TRACKED_KEYS_MAX } from "../../base/limits.ts";
@@ -13,35 +14,38 @@ import { type Command, keysOf } from "../commands/command.ts";
 import { nameOfKey } from "../databases.ts";
 import { PushReply } from "../protocol/reply.ts";
 
-/** What a client has asked for by CLIENT TRACKING. */
+/** Options of CLIENT TRACKING. */
 export interface TrackingOptions {
-  /** Another connection that is told in its place. */
+  /** ID of the connection that receives this client's invalidations. */
   readonly redirect: number | undefined;
-  /** Present: it is told of all keys that begin so, whether it has read them or not. */
+  /**
+   * Prefixes in BCAST mode. Every matching key is invalidated, whether or not the client has read
+   * it.
+   */
   readonly prefixes: readonly string[] | undefined;
-  /** Which reads count: all; those after CACHING YES; all but those after CACHING NO. */
+  /** Reads to track: all, only those after CACHING YES, or all except those after CACHING NO. */
   readonly counts: "all" | "optin" | "optout";
   /** Whether its own writes cause no invalidations. */
   readonly noLoop: boolean;
 }
 
-/** A client's part in it. */
+/** Tracking state of one client. */
 export interface Tracked {
   readonly wish: TrackingOptions;
-  /** What CLIENT CACHING said of the next command, or transaction. */
+  /** CLIENT CACHING setting for the next command or transaction. */
   caching: boolean | undefined;
-  /** Keys of the cluster that it has read. */
+  /** Store keys that the client has read and that have not been invalidated since. */
   readonly keys: Set<Key>;
-  /** Those of them that it is reading. */
+  /** Keys of the reads that are still in flight. */
   reading: Key[];
-  /** Whether an invalidation was lost because the connection to redirect to had gone. */
+  /** Whether an invalidation was lost because the redirect target had disconnected. */
   isRedirectBroken: boolean;
 }
 
 export class Tracking {
   readonly #changes: Changes;
   readonly #clientOf: (id: number) => Client | undefined;
-  /** Read by whom; what was read first stands first. */
+  /** Readers of each key. The oldest key comes first and is evicted first. */
   readonly #readers = new Map<Key, Set<Client>>();
   readonly #clients = new Set<Client>();
   readonly #clock: Clock;
@@ -54,12 +58,12 @@ export class Tracking {
     this.#clientOf = clientOf;
   }
 
-  /** How many keys are remembered for their readers. */
+  /** Number of tracked keys. */
   get keyCount(): number {
     return this.#readers.size;
   }
 
-  /** The record that all writes must be reported to; undefined while no client uses NOLOOP. */
+  /** Registry that all writes must be reported to; undefined while no client uses NOLOOP. */
   get authors(): Authors | undefined {
     return this.#authors;
   }
@@ -76,7 +80,7 @@ export class Tracking {
     this.#authors = this.#noLoopClients.size === 0 ? undefined : this.#authors ?? new Authors();
   }
 
-  /** Resolves once no change is missed any more. */
+  /** Turns tracking on. Resolves once the change feed is running. */
   async begin(client: Client, wish: TrackingOptions): Promise<void> {
     const keys = client.tracked?.keys ?? new Set();
     client.tracked = { wish, caching: undefined, keys, reading: [], isRedirectBroken: false };
@@ -99,12 +103,15 @@ export class Tracking {
     if (readers?.delete(client) && readers.size === 0) this.#readers.delete(key);
   }
 
-  /** Call it before a command that reads is carried out: a change from then on counts. */
+  /**
+   * Registers a command's keys. Call it before the command executes, so that no concurrent change
+   * is missed.
+   */
   reads(client: Client, command: Command, words: readonly string[]): void {
     const tracked = client.tracked!;
     const { wish, caching } = tracked;
     const isClientCommand = command.name.startsWith("client|");
-    // It speaks of one command, or of the whole transaction that follows.
+    // CLIENT CACHING applies to the next command, or to the entire transaction that follows.
     if (!isClientCommand && client.transaction === undefined && command.name !== "multi") {
       tracked.caching = undefined;
     }
@@ -123,7 +130,10 @@ export class Tracking {
     }
   }
 
-  /** Call it when the answers are on their way: the client is told again of what has changed before it knew the value. */
+  /**
+   * Repeats the invalidations that were sent while a read was in flight, because the client could
+   * otherwise cache the stale reply. Call it after the replies are queued.
+   */
   answered(client: Client): void {
     const { tracked, transaction } = client;
     if (tracked === undefined || transaction !== undefined) return;
@@ -153,7 +163,7 @@ export class Tracking {
       return this.#invalidate(client, key);
     }
     // The change can arrive before the result of the write that made it. Other connections whose
-    // commands were merged with that write have their results by the end of the same turn.
+    // commands were batched with that write have their results by the end of the same turn.
     authors.settled(client).then(() =>
       this.#clock.defer(() => {
         if (!authors.isSoleAuthor(client, key, revision)) this.#invalidate(client, key);
@@ -181,7 +191,7 @@ export class Tracking {
     for (const client of [...this.#readers.get(key) ?? []]) this.#invalidate(client, key);
   }
 
-  /** Undefined: of all keys. */
+  /** Sends an invalidation for `keys`, or for all keys if it is undefined. */
   #tell(client: Client, keys: readonly Key[] | undefined): void {
     const redirect = client.tracked?.wish.redirect;
     const target = redirect === undefined ? client : this.redirectTarget(client, redirect);
@@ -192,7 +202,7 @@ export class Tracking {
       }
       return;
     }
-    // Clients know keys by name only, whatever their database.
+    // Invalidation messages carry key names without a database.
     const names = keys?.map((key) => nameOfKey(key).name) ?? null;
     if (target.resp === 3) target.line.push(new PushReply(["invalidate", names]));
     else if (redirect !== undefined && target.listening.channel.has(INVALIDATION_CHANNEL)) {

@@ -1,8 +1,12 @@
-// bit for scripts: whole numbers of 32 bits. Source: Lua BitOp's manual.
+// The Lua `bit` library: bitwise operations on 32-bit integers, implemented from the Lua BitOp
+// manual.
 
 import type { Interpreter, LuaFunction, LuaState } from "./interpreter.ts";
 
-/** Added to a number, leaves its whole part, rounded, in the lowest bits. */
+/**
+ * Adding this constant to a double leaves its rounded integer value in the low bits of the
+ * mantissa.
+ */
 const TO_LOW_BITS = 2 ** 52 + 2 ** 51;
 
 function toBits(value: number): number {

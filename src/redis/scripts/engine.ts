@@ -1,7 +1,8 @@
-// Runs scripts, one at a time and to their end. What they ask of Redis is answered by their host; how long they may run and
-// how much memory they may take is bounded.
+// Lua script engine. It runs one script at a time, synchronously and within time and memory limits,
+// and passes the script's Redis commands to a host.
 //
-// *Contract:* whatever a script does, the next one finds the interpreter as the first one did.
+// Invariant: scripts are isolated. Whatever a script does, the next one sees the interpreter in its
+// initial state.
 
 import { ErrorReply, type Reply, type RespVersion } from "../protocol/reply.ts";
 import { bitLibrary } from "./bits.ts";
@@ -14,24 +15,29 @@ import { structLibrary } from "./structs.ts";
 import { pushReply, replyAt, textOfNumber, toErrorReply } from "./values.ts";
 import { widenIntegers } from "./wide_integers.ts";
 
-/** Where the script comes from in its errors. */
+/** Chunk name of a script in error messages. */
 const SOURCE = "@user_script";
 const LIBRARIES = ["base", "string", "table", "math"] as const;
-/** Compiled scripts that are kept. */
+/** Number of cached compiled scripts above which the interpreter is recreated. */
 const FUNCTIONS_MAX = 1000;
-/** Memory that is used again and again; beyond it the interpreter is made anew. */
+/**
+ * Memory size above which the interpreter is recreated, because WebAssembly memory never shrinks.
+ */
 const KEPT_SIZE_BYTES = 32 * 1024 ** 2;
 
 /** The length at which `redis.log` cuts a message, as in Redis. */
 const LOG_LENGTH_MAX = 1023;
 
-/** A script, and its name by its content. */
+/** A script's source and its SHA-1 digest. */
 export interface Script {
   readonly digest: string;
   readonly text: string;
 }
 
-/** What a script may ask for. What its methods throw ends the script, and is thrown by `run`. */
+/**
+ * Services that a script can call. An exception from `call` aborts the script and is rethrown by
+ * `run`.
+ */
 export interface Host {
   call(words: readonly string[]): Reply;
   log(level: number, text: string): void;
@@ -48,7 +54,7 @@ interface Life {
   readonly state: LuaState;
   readonly json: JsonLibraries;
   readonly handler: number;
-  /** By digest. */
+  /** Registry references of the compiled scripts, by digest. */
   readonly functions: Map<string, number>;
 }
 
@@ -57,14 +63,17 @@ export class Engine {
   #life: Life | undefined;
   #host: Host | undefined;
   #resp: RespVersion = 2;
-  /** What ends the script that runs: it may catch Lua's errors, but not this. */
+  /**
+   * Host exception that aborts the running script. Unlike a Lua error, the script cannot suppress
+   * it.
+   */
   #end: unknown;
 
   constructor(options: EngineOptions) {
     this.#options = options;
   }
 
-  /** Returns why the script cannot be compiled, if it cannot. Throws {@linkcode LimitExceeded}. */
+  /** Returns the script's compile error, if it has one. Throws {@linkcode LimitExceeded}. */
   faultOf(script: Script, deadline: Deadline): string | undefined {
     return this.#kept(deadline, (life) => {
       const compiled = this.#compile(life, script);
@@ -73,7 +82,10 @@ export class Engine {
     });
   }
 
-  /** What the script returns, or its error. Throws {@linkcode LimitExceeded}, and whatever its host threw. */
+  /**
+   * Runs a script and returns its result or error as a reply. Throws {@linkcode LimitExceeded} or
+   * the host's exception.
+   */
   run(
     script: Script,
     keys: readonly string[],
@@ -106,12 +118,12 @@ export class Engine {
       lua.setTop(state, 0);
       return reply;
     });
-    // Thrown by the host: the interpreter is as good as after an error of the script, and is kept.
+    // A host exception unwinds like an ordinary Lua error, so the interpreter remains usable.
     if (this.#end !== undefined) throw this.#end;
     return reply;
   }
 
-  /** Has `use` work with an interpreter, which is given up if anything goes wrong in it. */
+  /** Calls `use` with an interpreter, and discards the interpreter if `use` throws. */
   #kept<T>(deadline: Deadline, use: (life: Life) => T): T {
     const life = this.#life ?? this.#begin();
     life.lua.deadline = deadline;
@@ -121,7 +133,8 @@ export class Engine {
     try {
       result = use(life);
     } catch (error) {
-      // A script that caught the host's error has run on with replies that the host never gave.
+      // The host's error takes precedence, because a script that caught it has continued with
+      // invalid replies.
       if (this.#end !== undefined) throw this.#end;
       if (error instanceof RangeError) throw new LimitExceeded("nesting");
       const isTrap = typeof error === "number" || error instanceof WebAssembly.RuntimeError;
@@ -151,7 +164,7 @@ export class Engine {
     return { lua, state, json, handler, functions: new Map() };
   }
 
-  /** Pushes the script as a function; or says why it is none. */
+  /** Pushes the compiled script, or returns its compile error. */
   #compile({ lua, state, functions }: Life, { digest, text }: Script): string | undefined {
     const kept = functions.get(digest);
     if (kept !== undefined) {
@@ -171,13 +184,16 @@ export class Engine {
 
   // --------------------------------------------------------------------------------------------- errors
 
-  /** Raises an error as commands have them. */
+  /** Raises a Lua error in the form of a command's error reply. */
   #raiseReply(lua: Interpreter, state: LuaState, text: string): never {
     pushReply(lua, state, new ErrorReply(text), 2);
     return lua.raise(state);
   }
 
-  /** Makes a table of whatever was raised, and notes the line. */
+  /**
+   * Converts a raised value to an error table and adds the line number. Serves as the Lua error
+   * handler.
+   */
   #describe(lua: Interpreter, state: LuaState): number {
     const type = lua.typeAt(state, 1);
     if (type !== LuaType.Table) {
@@ -195,7 +211,7 @@ export class Engine {
   }
 
   #errorReply({ lua, state }: Life, { digest }: Script): Reply {
-    // Without memory for the handler Lua leaves its own text.
+    // If memory ran out before the handler could run, Lua leaves a plain string.
     if (lua.typeAt(state, -1) !== LuaType.Table) throw new LimitExceeded("memory");
     lua.field(state, -1, "err");
     const text = lua.typeAt(state, -1) === LuaType.String
@@ -209,7 +225,7 @@ export class Engine {
 
   // --------------------------------------------------------------------------------------------- functions
 
-  /** What scripts find in `redis`. */
+  /** Returns the native functions of the `redis` table. */
   #commands(lua: Interpreter): Record<string, LuaFunction> {
     return {
       call: (state) => this.#command(lua, state, true),
@@ -239,7 +255,7 @@ export class Engine {
     };
   }
 
-  /** redis.call, and redis.pcall, which does not raise errors. */
+  /** Implements `redis.call`, or `redis.pcall` if `raises` is false. */
   #command(lua: Interpreter, state: LuaState, raises: boolean): number {
     let reply: Reply;
     try {
@@ -259,7 +275,7 @@ export class Engine {
     return 1;
   }
 
-  /** The arguments of the function that runs. */
+  /** Returns the arguments of the running Lua function as strings. */
   #words(lua: Interpreter, state: LuaState): string[] {
     const count = lua.top(state);
     const words: string[] = [];

@@ -1,24 +1,25 @@
-// Lua 5.1 as Redis has it, compiled to WebAssembly: the package's module without its JavaScript, which would read files
-// and start programs for scripts. What the module may ask for is given here, and is next to nothing.
+// Sandboxed binding to the C API of Lua 5.1, the version in Redis, compiled to WebAssembly. It uses
+// the npm package's module without its JavaScript glue, which would let scripts read files and
+// start processes. This file supplies the few imports that the module needs.
 //
-// *Contract:* texts are bytes, one a character. An error that Lua raises leaves a function that JavaScript has given to
-// Lua as an exception which is a number; it must not be caught there. Any method can throw LimitExceeded from
-// the middle of C code, after which the interpreter must be discarded.
+// Strings are latin1, one character per byte. A Lua error propagates through JavaScript callbacks
+// as an exception whose value is a number, and they must not catch it. Any method can throw
+// `LimitExceeded` from the middle of C code, after which the interpreter must be discarded.
 
 import { latin1FromRange, writeLatin1 } from "../../base/bytes.ts";
 import { REDIS_SCRIPT_MEMORY_BYTES_MAX } from "../../base/limits.ts";
 import { type Deadline, LimitExceeded } from "./limits.ts";
 import { toInt64 } from "./numbers.ts";
 
-/** A `lua_State`. */
+/** Pointer to a `lua_State`. */
 export type LuaState = number;
 
-/** A function that Lua can call: it takes the state and returns how many results it has pushed. */
+/** A function that Lua can call. It returns the number of results that it has pushed. */
 export type LuaFunction = (state: LuaState) => number;
 
-/** Of lua.h. */
+/** `LUA_GLOBALSINDEX` from `lua.h`. */
 export const GLOBALS = -10002;
-/** Where a function finds the value that was pushed with it. */
+/** Pseudo-index of a C closure's first upvalue. */
 export const UPVALUE = GLOBALS - 1;
 const REGISTRY = -10000;
 /** The units of work between two checks of the deadline (metering.ts): less than 1 ms of C code. */
@@ -26,7 +27,7 @@ const FUEL = 20_000;
 /** The bytes that can be copied in about the time of one unit of work. */
 const BYTES_PER_FUEL = 8;
 const PAGE_BYTES = 64 * 1024;
-/** Where `source` and `currentline` stand in a `lua_Debug`, and how long that is. */
+/** Offsets of `source` and `currentline` in `lua_Debug`, and the size of that struct. */
 const SOURCE_OFFSET = 16;
 const LINE_OFFSET = 20;
 const DEBUG_SIZE_BYTES = 100;
@@ -63,7 +64,10 @@ interface Exports {
   readonly [name: string]: unknown;
 }
 
-/** A module of one function, which calls the one it is given: only such functions can stand in a table. */
+/**
+ * Builds a module that re-exports one imported function. A WebAssembly table accepts only exported
+ * WebAssembly functions, not JavaScript functions.
+ */
 function adapterOf(parameters: number, results: number): WebAssembly.Module {
   const I32 = 0x7f;
   const type = [
@@ -86,7 +90,7 @@ function adapterOf(parameters: number, results: number): WebAssembly.Module {
 const FUNCTION_ADAPTER = adapterOf(1, 1);
 const REFUEL_ADAPTER = adapterOf(0, 1);
 
-/** What the compiled library would have of a system; scripts reach none of it. */
+/** Result of every system call that the module imports and this file does not implement. */
 const NO_SUCH_CALL = -1;
 
 export class Interpreter {
@@ -96,7 +100,7 @@ export class Interpreter {
   readonly #wallMs: () => number;
   #bytes: Uint8Array;
   readonly #often: Readonly<Record<Often, Native>>;
-  /** Where texts pass through. */
+  /** Address of the scratch buffer through which strings are passed to Lua. */
   #room = 0;
   #roomSizeBytes = 0;
   readonly #length: number;
@@ -129,7 +133,7 @@ export class Interpreter {
 
   #given(): Record<string, (...values: number[]) => number | void> {
     return {
-      // C's way to leave many functions at once, by JavaScript's.
+      // Emscripten's emulation of `setjmp` and `longjmp` with JavaScript exceptions.
       invoke_vii: (index, a, b) => {
         const stack = this.#native("stackSave")();
         try {
@@ -160,7 +164,7 @@ export class Interpreter {
         return 0;
       },
       environ_get: () => 0,
-      // Lua gives up where an error is raised that nothing catches: for lack of memory.
+      // Lua calls `exit` on an unprotected error, which here means that memory ran out.
       exit: () => {
         throw new LimitExceeded("memory");
       },
@@ -177,7 +181,7 @@ export class Interpreter {
     if ((this.#fuel -= units) <= 0) this.#fuel = this.#refuel();
   }
 
-  /** Those that each call of a command needs. */
+  /** Looks up the exports on the hot path of `redis.call` once. */
   #oftenOf(): Readonly<Record<Often, Native>> {
     const found = Object.entries(OFTEN).map(([name, native]) => [name, this.#native(native)]);
     return Object.fromEntries(found);
@@ -187,7 +191,10 @@ export class Interpreter {
     return this.#exports[name] as Native;
   }
 
-  /** Memory that grew has another buffer; a view on the old one is empty. */
+  /**
+   * Returns a view of the memory. Growing the memory detaches the old buffer, which empties its
+   * views.
+   */
   #memory(): Uint8Array {
     if (this.#bytes.length === 0) this.#bytes = new Uint8Array(this.#exports.memory.buffer);
     return this.#bytes;
@@ -202,12 +209,15 @@ export class Interpreter {
     new DataView(this.#exports.memory.buffer).setUint32(at, value, true);
   }
 
-  /** Memory that scripts have taken so far; none of it is given back. */
+  /** Size of the WebAssembly memory, which never shrinks. */
   get sizeBytes(): number {
     return this.#exports.memory.buffer.byteLength;
   }
 
-  /** Puts a text where Lua can read it, until the next one. Its end is marked by a zero. */
+  /**
+   * Copies a string, NUL-terminated, to the scratch buffer. The address is valid until the next
+   * call.
+   */
   #place(text: string): number {
     this.charge(text.length / BYTES_PER_FUEL);
     if (text.length >= this.#roomSizeBytes) {
@@ -234,7 +244,7 @@ export class Interpreter {
     return state;
   }
 
-  /** Takes a function in; what {@linkcode pushFunction} needs to push it. */
+  /** Registers a JavaScript function and returns its index for {@linkcode pushFunction}. */
   add(run: LuaFunction): number {
     const f: LuaFunction = (state) => {
       this.#copiedBytes = 0;
@@ -256,7 +266,10 @@ export class Interpreter {
     return this.#exports.__indirect_function_table.get(index) as LuaFunction;
   }
 
-  /** Compiles a text and pushes the function, or why it is none; says which. */
+  /**
+   * Compiles source code and pushes the function or the error message. Returns whether it
+   * succeeded.
+   */
   load(state: LuaState, text: string, name: string): boolean {
     const chunkName = this.#native("malloc")(name.length + 1);
     const bytes = this.#memory();
@@ -267,7 +280,9 @@ export class Interpreter {
     return code === 0;
   }
 
-  /** Calls the function below its arguments; pushes its results, or what was raised; says which. */
+  /**
+   * Calls `lua_pcall`, which pushes the results or the error. Returns whether the call succeeded.
+   */
   call(state: LuaState, argumentCount: number, resultCount: number, handlerAt = 0): boolean {
     this.#isCalling = true;
     const status = this.#native("lua_pcall")(state, argumentCount, resultCount, handlerAt);
@@ -275,13 +290,13 @@ export class Interpreter {
     return status === 0;
   }
 
-  /** Raises what was pushed last. Throws. */
+  /** Raises the value at the top of the stack as a Lua error. */
   raise(state: LuaState): never {
     this.#native("lua_error")(state);
     throw new Error("lua_error does not return");
   }
 
-  /** Raises an error that begins with the place in the script that called the function. Throws. */
+  /** Raises an error prefixed with the caller's position in the script, like `luaL_error`. */
   fail(state: LuaState, text: string): never {
     this.#native("luaL_where")(state, 1);
     this.pushString(state, text);
@@ -289,13 +304,13 @@ export class Interpreter {
     return this.raise(state);
   }
 
-  /** The same about an argument, which Lua gives a name. Throws. */
+  /** Raises an error about the argument at index `at`, like `luaL_argerror`. */
   argumentError(state: LuaState, at: number, text: string): never {
     this.#native("luaL_argerror")(state, at, this.#place(text));
     throw new Error("luaL_argerror does not return");
   }
 
-  /** The line at which the innermost function that runs and comes from `source` is; undefined if there is none. */
+  /** Returns the current line of the innermost running function from `source`, if there is one. */
   lineIn(state: LuaState, source: string): number | undefined {
     for (let level = 0; this.#native("lua_getstack")(state, level, this.#debug) !== 0; level++) {
       this.#native("lua_getinfo")(state, this.#place("Sl"), this.#debug);
@@ -320,7 +335,7 @@ export class Interpreter {
     return this.#often.type(state, at);
   }
 
-  /** Makes sure that these values can be pushed. */
+  /** Ensures stack space for `count` more values. Returns false if the stack cannot grow. */
   reserve(state: LuaState, count: number): boolean {
     return this.#native("lua_checkstack")(state, count) !== 0;
   }
@@ -341,12 +356,15 @@ export class Interpreter {
     this.#often.pushText(state, this.#place(text), text.length);
   }
 
-  /** With `valueCount` of the values that were pushed last: one is at {@linkcode UPVALUE}. */
+  /**
+   * Pushes a closure over the top `valueCount` values, the first of which is then at {@linkcode
+   * UPVALUE}.
+   */
   pushFunction(state: LuaState, index: number, valueCount = 0): void {
     this.#native("lua_pushcclosure")(state, index, valueCount);
   }
 
-  /** Pushes a table of functions by their names. */
+  /** Pushes a table of named functions. */
   pushLibrary(state: LuaState, library: Readonly<Record<string, LuaFunction>>): void {
     this.pushTable(state);
     for (const [name, run] of Object.entries(library)) {
@@ -355,7 +373,7 @@ export class Interpreter {
     }
   }
 
-  /** A value of its own that stands for JSON's null. */
+  /** Pushes the null light userdata, which represents JSON null. */
   pushNull(state: LuaState): void {
     this.#native("lua_pushlightuserdata")(state, 0);
   }
@@ -368,12 +386,12 @@ export class Interpreter {
     this.#native("lua_pushvalue")(state, at);
   }
 
-  /** Puts what was pushed last in the place of another value. */
+  /** Pops the top value and stores it at stack index `at`. */
   replace(state: LuaState, at: number): void {
     this.#native("lua_replace")(state, at);
   }
 
-  /** Sets a field of the table at `at` to what was pushed last, past any protection. */
+  /** Pops the top value into a field of the table at `at`, bypassing metamethods. */
   setField(state: LuaState, at: number, name: string): void {
     const table = at < 0 && at > REGISTRY ? at - 1 : at;
     this.pushString(state, name);
@@ -381,12 +399,12 @@ export class Interpreter {
     this.#native("lua_rawset")(state, table);
   }
 
-  /** Sets element `index`, from 1, of the table at `at` to what was pushed last. */
+  /** Pops the top value into the one-based element `index` of the table at `at`. */
   setElement(state: LuaState, at: number, index: number): void {
     this.#often.setElement(state, at, index);
   }
 
-  /** Sets a field whose name was pushed before its value. */
+  /** Pops a key and its value, which is on top, into the table at `at`. */
   setPair(state: LuaState, at: number): void {
     this.#native("lua_rawset")(state, at);
   }
@@ -398,12 +416,15 @@ export class Interpreter {
     this.#native("lua_rawget")(state, table);
   }
 
-  /** Pushes element `index`, from 1, of the table at `at`. */
+  /** Pushes the one-based element `index` of the table at `at`. */
   element(state: LuaState, at: number, index: number): void {
     this.#native("lua_rawgeti")(state, at, index);
   }
 
-  /** Replaces the key that was pushed last by the next one and its value; false, and nothing, at the end. */
+  /**
+   * Pops a key and pushes the next key and value of the table. At the end, pushes nothing and
+   * returns false.
+   */
   next(state: LuaState, at: number): boolean {
     return this.#native("lua_next")(state, at) !== 0;
   }
@@ -428,7 +449,7 @@ export class Interpreter {
 
   #copyText(start: number): string {
     const length = this.#read32(this.#length);
-    // A table can refer to one string any number of times, and each copy takes memory of its own.
+    // A table can refer to one string any number of times, and every copy takes additional memory.
     if (this.#isCalling && (this.#copiedBytes += length) > REDIS_SCRIPT_MEMORY_BYTES_MAX) {
       throw new LimitExceeded("memory");
     }
@@ -436,27 +457,29 @@ export class Interpreter {
     return latin1FromRange(this.#memory(), start, start + length);
   }
 
-  /** An argument that has to be a text, or a number. Raises an error. */
+  /** Returns a string argument, converting a number. Raises a Lua error for other types. */
   checkString(state: LuaState, at: number): string {
     return this.#copyText(this.#native("luaL_checklstring")(state, at, this.#length));
   }
 
-  /** An argument that has to be a number, or the text of one. Raises an error. */
+  /**
+   * Returns a number argument, converting a numeric string. Raises a Lua error for other values.
+   */
   checkNumber(state: LuaState, at: number): number {
     return this.#native("luaL_checknumber")(state, at);
   }
 
-  /** The same, cast to a 64-bit `lua_Integer`. */
+  /** Returns a number argument cast to a 64-bit `lua_Integer`. */
   checkInteger(state: LuaState, at: number): number {
     return Number(toInt64(this.checkNumber(state, at)));
   }
 
-  /** Keeps what was pushed last, and gives it a number. */
+  /** Pops the top value into the registry and returns its reference. */
   keep(state: LuaState): number {
     return this.#native("luaL_ref")(state, REGISTRY);
   }
 
-  /** Pushes what was kept. */
+  /** Pushes the value of a registry reference. */
   kept(state: LuaState, reference: number): void {
     this.#native("lua_rawgeti")(state, REGISTRY, reference);
   }

@@ -1,4 +1,5 @@
-// cjson for scripts: Lua's tables as JSON documents, and back. Source: its manual; errors and limits are those of Redis.
+// The Lua `cjson` library and its JSON encoder, implemented from the cjson manual with Redis's
+// errors and limits. The decoder is in `json_reader.ts`.
 
 import { REDIS_SCRIPT_MEMORY_BYTES_MAX } from "../../base/limits.ts";
 import {
@@ -12,7 +13,7 @@ import { type JsonSettings, readJson } from "./json_reader.ts";
 import { LimitExceeded } from "./limits.ts";
 import { generalText, INT32_MAX, toInt32 } from "./numbers.ts";
 
-/** Libraries with settings of their own that one script can make. */
+/** Maximum number of `cjson.new()` instances per script. */
 const LIBRARIES_MAX = 1000;
 
 function defaults(): JsonSettings {
@@ -30,7 +31,7 @@ function defaults(): JsonSettings {
 export class JsonLibraries {
   readonly #lua: Interpreter;
   readonly #functions: ReadonlyMap<string, number>;
-  /** By the number that is part of each library's functions. */
+  /** Settings of each instance, indexed by the upvalue of its functions. */
   #settings: JsonSettings[] = [];
 
   constructor(lua: Interpreter) {
@@ -40,12 +41,12 @@ export class JsonLibraries {
     );
   }
 
-  /** Settings hold to the end of the script. */
+  /** Restores the default settings, so that one script's changes do not affect the next. */
   forget(): void {
     this.#settings = [defaults()];
   }
 
-  /** Pushes the next library. */
+  /** Pushes a new `cjson` instance. */
   push(state: LuaState): void {
     const lua = this.#lua;
     lua.pushTable(state);
@@ -69,7 +70,10 @@ export class JsonLibraries {
     const checkOne = (state: LuaState) => {
       if (lua.top(state) !== 1) lua.argumentError(state, 1, "expected 1 argument");
     };
-    /** A function that sets what it is given, and answers what is set. */
+    /**
+     * Builds a configuration function, which applies its arguments and returns the resulting
+     * values.
+     */
     const setting =
       (count: number, set: (settings: JsonSettings, state: LuaState) => void): LuaFunction =>
       (state) => {
@@ -141,7 +145,7 @@ export class JsonLibraries {
       encode_number_precision: setting(1, (settings, state) => {
         settings.precision = integer(state, 1, settings.precision, 1, 14);
       }),
-      // Nothing is kept either way.
+      // This setting is accepted for compatibility and has no effect.
       encode_keep_buffer: setting(1, (settings, state) => {
         settings.keepBuffer = flag(state, settings.keepBuffer);
       }),
@@ -166,7 +170,7 @@ const TYPE_NAMES: Readonly<Record<number, string>> = {
   [LuaType.Function]: "function",
 };
 
-/** The type of what is at `at`, and why it has no place in a document. */
+/** Raises the "Cannot serialise" error for the value at `at`. */
 function refuse(lua: Interpreter, state: LuaState, at: number, reason: string): never {
   const type = TYPE_NAMES[lua.typeAt(state, at)] ?? "userdata";
   return lua.fail(state, `Cannot serialise ${type}: ${reason}`);
@@ -188,7 +192,7 @@ function numberText(
 /** The number of parts that are joined at a time, and of characters that are escaped at a time. */
 const BATCH_SIZE = 8192;
 
-/** A document under construction, which must fit the interpreter's memory. */
+/** JSON output under construction, bounded by the script memory limit. */
 class Output {
   #joined = "";
   #parts: string[] = [];
@@ -279,7 +283,7 @@ function encodeTable(
   output.write("}");
 }
 
-/** 0 if the table is no list: it is empty, or has other keys than 1, 2, 3 … */
+/** Returns the array length of a table, or 0 if it is empty or must be encoded as an object. */
 function listLength(lua: Interpreter, state: LuaState, { sparse }: JsonSettings): number {
   let count = 0;
   let highest = 0;

@@ -1,11 +1,15 @@
-// Reads the documents that cjson reads, which need not quite be JSON: numbers may be hexadecimal, or none.
+// Recursive-descent decoder for `cjson.decode`. Like cjson, it accepts more than JSON: hexadecimal
+// numbers, `inf` and `nan`.
 
 import { latin1FromBytes, utf8Bytes } from "../../base/bytes.ts";
 import type { Interpreter, LuaState } from "./interpreter.ts";
 
-/** What a script may set. */
+/** Settings of one `cjson` instance. */
 export interface JsonSettings {
-  /** Lists with more gaps than elements times `ratio` are objects, or else refused. */
+  /**
+   * An array whose highest index exceeds both `safe` and `ratio` times its element count is
+   * excessively sparse. It is encoded as an object if `convert` is set, and rejected otherwise.
+   */
   sparse: { convert: boolean; ratio: number; safe: number };
   encodeDepthMax: number;
   decodeDepthMax: number;
@@ -15,7 +19,7 @@ export interface JsonSettings {
   precision: number;
 }
 
-/** What a document is made of, by the names that errors give it. */
+/** Token types, named as in cjson's error messages. */
 type Token =
   | "T_OBJ_BEGIN"
   | "T_OBJ_END"
@@ -56,10 +60,10 @@ const ESCAPES: Readonly<Record<string, string>> = {
 
 const SPACES = /[ \t\n\r]*/y;
 const WORD = /true|false|null/y;
-/** What C takes for a number. */
+/** Number syntax of C's `strtod`. */
 const NUMBER =
   /[-+]?(?:0x[\da-f]+(?:\.[\da-f]*)?(?:p[-+]?\d+)?|(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|inf(?:inity)?|nan)/iy;
-/** The beginning of a number that JSON does not know. */
+/** Start of a number that is not valid JSON. */
 const FOREIGN_NUMBER = /\+|-?(?:0[x\d]|inf|nan)/iy;
 const PLAIN_TEXT = /[^"\\\0]*/y;
 const UNIT = /\\u([\da-f]{4})/iy;
@@ -82,9 +86,9 @@ class Reader {
   readonly #settings: JsonSettings;
   #at = 0;
   #token: Token = "T_END";
-  /** Where the token is. */
+  /** Offset of the current token. */
   #place = 0;
-  /** Of a text, number or word; of an error what is wrong. */
+  /** Value of the current token, or the description of an error token. */
   #value: unknown;
 
   constructor(lua: Interpreter, state: LuaState, document: string, settings: JsonSettings) {
@@ -184,7 +188,9 @@ class Reader {
     this.#set("T_STRING", text);
   }
 
-  /** The bytes of an escaped character, which may be two halves; undefined if it is none. */
+  /**
+   * Parses a `\u` escape or a surrogate pair into UTF-8 bytes. Returns undefined if it is invalid.
+   */
   #character(): string | undefined {
     const start = this.#at;
     const units: number[] = [];
@@ -254,7 +260,7 @@ class Reader {
     }
   }
 
-  /** False at the end; else the next token is that after the comma. */
+  /** Consumes a comma and advances to the next token, or returns false at the closing token. */
   #goesOn(end: Token, expected: string): boolean {
     this.#next();
     if (this.#is(end)) return false;
@@ -264,7 +270,7 @@ class Reader {
   }
 }
 
-/** Pushes what a document holds, its texts as the bytes that they are. */
+/** Decodes JSON and pushes the value. The bytes of strings are not validated as UTF-8. */
 export function readJson(
   lua: Interpreter,
   state: LuaState,

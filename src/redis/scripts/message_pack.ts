@@ -1,19 +1,19 @@
-// cmsgpack for scripts: Lua's values as MessagePack, and back. Source: the MessagePack specification; which of its forms a
-// value gets is as in Redis.
+// The Lua `cmsgpack` library, implemented from the MessagePack specification. It chooses the same
+// encoding for each value as Redis does.
 
 import { bytesFromLatin1, latin1FromBytes } from "../../base/bytes.ts";
 import { BytesReader, BytesWriter, CodecError } from "../../base/codec.ts";
 import { type Interpreter, type LuaFunction, type LuaState, LuaType } from "./interpreter.ts";
 import { toInt32 } from "./numbers.ts";
 
-/** Tables within tables that are written; what lies deeper is nil, as in Redis. */
+/** Maximum nesting of encoded tables. Deeper tables are encoded as nil, as in Redis. */
 const DEPTH_MAX = 16;
 const READ_DEPTH_MAX = 1000;
 
-/** The text is no MessagePack. */
+/** Thrown when the input is not valid MessagePack. */
 class PackError extends Error {}
 
-/** Where a number or length follows, the same with more bytes has the next tags. */
+/** Format tags. For sized formats, the wider variants follow the listed tag consecutively. */
 const enum Tag {
   Nil = 0xc0,
   False = 0xc2,
@@ -30,7 +30,7 @@ const enum Tag {
 
 // --------------------------------------------------------------------------------------------- writing
 
-/** All `count` values from the bottom of the stack on, one after the other. */
+/** Encodes the first `count` values on the stack, concatenated. */
 function packValues(lua: Interpreter, state: LuaState, count: number): string {
   const writer = new BytesWriter();
   for (let at = 1; at <= count; at++) {
@@ -41,7 +41,7 @@ function packValues(lua: Interpreter, state: LuaState, count: number): string {
   return latin1FromBytes(writer.view());
 }
 
-/** The value at the top of the stack. */
+/** Encodes the value at the top of the stack. */
 function packValue(lua: Interpreter, state: LuaState, writer: BytesWriter, depth: number): void {
   switch (lua.typeAt(state, -1)) {
     case LuaType.String: {
@@ -73,7 +73,7 @@ function packNumber(writer: BytesWriter, value: number): void {
   }
   if (value >= -32 && value < 128) return void writer.u8(value & 0xff);
   const tag = value < 0 ? Tag.Signed : Tag.Unsigned;
-  // How far it reaches from zero, the sign's bit included.
+  // Magnitude that decides the width, doubled for a negative value to leave room for the sign bit.
   const reach = value < 0 ? -2 * value - 1 : value;
   if (reach < 2 ** 8) writer.u8(tag).u8(value);
   else if (reach < 2 ** 16) writer.u8(tag + 1).u16(value);
@@ -103,7 +103,7 @@ function packTable(lua: Interpreter, state: LuaState, writer: BytesWriter, depth
   }
 }
 
-/** A list has the keys 1, 2, 3 … without a gap; an empty table is one. */
+/** Counts a table's entries. It is an array if its keys are exactly 1 to n, or if it is empty. */
 function shapeOf(lua: Interpreter, state: LuaState): { count: number; isList: boolean } {
   let count = 0;
   let highest = 0;
@@ -119,7 +119,10 @@ function shapeOf(lua: Interpreter, state: LuaState): { count: number; isList: bo
 
 // --------------------------------------------------------------------------------------------- reading
 
-/** Pushes values that the text holds from `offset` on, `limit` at most. Returns how many, and where the next one begins. */
+/**
+ * Decodes and pushes up to `limit` values starting at `offset`. Returns their count and the next
+ * offset.
+ */
 function unpackValues(
   lua: Interpreter,
   state: LuaState,
@@ -148,7 +151,7 @@ function unpackValues(
   return { count, end: text.length - reader.remaining };
 }
 
-/** A whole number without a sign; `size` 0 to 3: one, two, four or eight bytes. */
+/** Reads an unsigned integer of 2^`size` bytes. */
 function unsigned(reader: BytesReader, size: number): number {
   if (size === 0) return reader.u8();
   if (size === 1) return reader.u16();
@@ -165,7 +168,7 @@ function unpackValue(lua: Interpreter, state: LuaState, reader: BytesReader, dep
   if (depth > READ_DEPTH_MAX || !lua.reserve(state, 4)) throw new PackError();
   const pushText = (length: number) => lua.pushString(state, reader.latin1(length));
   const pushList = (count: number) => {
-    // Each element takes a byte at least: what is announced is not trusted.
+    // Do not trust the declared count for preallocation. Each element takes at least one byte.
     lua.pushTable(state, Math.min(count, reader.remaining));
     for (let index = 1; index <= count; index++) {
       unpackValue(lua, state, reader, depth + 1);
@@ -204,7 +207,7 @@ function unpackValue(lua: Interpreter, state: LuaState, reader: BytesReader, dep
   else throw new PackError();
 }
 
-/** Whether a table may have the value at the top as a key: it may not be nil or NaN. */
+/** Returns whether the top value can be a table key, which excludes nil and NaN. */
 function mayBeKey(lua: Interpreter, state: LuaState): boolean {
   const type = lua.typeAt(state, -1);
   return type !== LuaType.Nil &&
@@ -214,7 +217,7 @@ function mayBeKey(lua: Interpreter, state: LuaState): boolean {
 // --------------------------------------------------------------------------------------------- library
 
 export function packLibrary(lua: Interpreter): Record<string, LuaFunction> {
-  /** Some values, and before them where the next one begins; -1 if there is none. */
+  /** Returns the next offset, or -1 at the end of the input, followed by up to `limit` values. */
   const unpackSome = (state: LuaState, limit: number, offsetAt: number) => {
     const text = lua.checkString(state, 1);
     const offset = lua.top(state) < offsetAt ? 0 : lua.checkInteger(state, offsetAt);

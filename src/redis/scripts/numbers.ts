@@ -1,4 +1,4 @@
-// Numbers as C converts and writes them, which scripts and their libraries rely on.
+// Emulates C's numeric casts and `%g` formatting, on which Lua scripts and their libraries rely.
 
 export const INT32_MAX = 2 ** 31 - 1;
 
@@ -18,13 +18,15 @@ export function toInt32(value: number): number {
   return Math.abs(value) < 2 ** 63 ? value | 0 : 0;
 }
 
-/** Of a number, whether it is halfway between two shorter ones shows by then. */
+/** Number of digits that are examined to detect an exact rounding tie. */
 const EXACT_DIGITS = 100;
 
-/** The first digits of a number from 0 on, without its point, and the power of ten of the first one. */
+/**
+ * Returns the first `count` significant digits of a non-negative number, and its decimal exponent.
+ */
 function digitsOf(value: number, count: number): { digits: string; exponent: number } {
   const [exact] = value.toExponential(EXACT_DIGITS).replace(".", "").split("e");
-  // Halfway C goes to the even digit, JavaScript up.
+  // C rounds ties to even, while JavaScript rounds them up.
   const isHalfway = /^50*$/.test(exact.slice(count)) && Number(exact[count - 1]) % 2 === 0;
   const [mantissa, exponent] = value.toExponential(isHalfway ? EXACT_DIGITS : count - 1).split("e");
   return { digits: mantissa.replace(".", "").slice(0, count), exponent: Number(exponent) };
@@ -33,9 +35,9 @@ function digitsOf(value: number, count: number): { digits: string; exponent: num
 const WHOLE_DIGITS = 14;
 const WHOLE_MAX = 10 ** WHOLE_DIGITS;
 
-/** As `%.NNg` does, with `count` digits at most. */
+/** Formats a number like `%.Ng`, with at most `count` significant digits. */
 export function generalText(value: number, count: number): string {
-  // Most are whole and short; all of these have few enough digits.
+  // Fast path for small integers, which need no rounding.
   if (Number.isInteger(value) && Math.abs(value) < WHOLE_MAX && !Object.is(value, -0)) {
     if (count >= WHOLE_DIGITS) return String(value);
   }

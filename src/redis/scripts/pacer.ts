@@ -1,9 +1,9 @@
-// Pauses between long scripts.
+// Throttles Lua scripts so that they cannot starve the event loop.
 //
-// The time limit bounds one run of a script. Several runs can still fall into one turn of the event
-// loop: a pipeline, several clients, or the retries of one script. So the pacer adds up the time of
-// the scripts in a turn, and once that is long, no further script starts until the node has had
-// time to exchange heartbeats.
+// The time limit bounds one run of a script, but several runs can fall into one event-loop turn: a
+// pipeline, several clients, or the retries of one script. The pacer adds up the script time of a
+// turn. Once it reaches `REDIS_SCRIPTS_TURN_MS_MAX`, no further script starts until the node has
+// had time to exchange heartbeats.
 
 import { REDIS_SCRIPT_PAUSE_MS, REDIS_SCRIPTS_TURN_MS_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
@@ -44,7 +44,7 @@ export class Pacer {
     if (this.#usedMs === undefined) this.#clock.defer(() => this.#usedMs = undefined);
     this.#usedMs = (this.#usedMs ?? 0) + elapsedMs;
     if (this.#usedMs < REDIS_SCRIPTS_TURN_MS_MAX) return;
-    // The timer starts after this turn, because a transaction may go on with further scripts.
+    // Start the timer after this turn, because a transaction may still run further scripts in it.
     this.#pause ??= new Promise((resolve) =>
       this.#clock.defer(() =>
         this.#clock.setTimer(REDIS_SCRIPT_PAUSE_MS, () => {

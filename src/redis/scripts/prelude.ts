@@ -1,5 +1,5 @@
-// What a script finds: the libraries that Redis gives, which it can't change, and no way to set names of its own. Runs once
-// in each state, before any script.
+// Lua source of the script sandbox. It exposes Redis's libraries as read-only tables and forbids
+// global variables. It runs once per Lua state, before any script.
 
 import { REDIS_VERSION } from "../version.ts";
 

@@ -1,19 +1,20 @@
-// The scripts that a node caches for EVALSHA: an LRU cache with a fair share for each token.
+// Per-node script cache for EVALSHA: an LRU cache with a fair share for each principal.
 //
-// A digest finds a script whoever loaded it, because deployments often load with one token and run
-// with another. Each token that loads or runs a script holds a claim on it, and the script stays
-// while any claim does. When the cache is over a limit, the token that claims the most loses its
-// least recently used claim. So each of n tokens keeps 1/n of the cache whatever the others load.
+// A digest finds a script regardless of who loaded it, because deployments often load with one
+// token and run with another. Each principal that loads or runs a script holds a claim on it, and
+// the script stays cached while any claim exists. When the cache exceeds a limit, the principal
+// with the largest share loses its least recently used claim. Each of n principals therefore keeps
+// 1/n of the cache, whatever the others load.
 
 import { REDIS_SCRIPTS_MAX, REDIS_SCRIPTS_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import type { Script } from "./engine.ts";
 
-/** The name of a token; undefined on a node without tokens. */
+/** Name of a principal; undefined on a node without authentication. */
 export type Owner = string | undefined;
 
 export interface ScriptCacheOptions {
   digestOf(text: string): string;
-  /** Reports that a script of `owner` was dropped to make room for a script of another token. */
+  /** Reports that a script of `owner` was evicted for a script of another principal. */
   onDisplaced(script: Script, owner: Owner, by: Owner): void;
 }
 
@@ -21,7 +22,7 @@ interface Entry extends Script {
   claimCount: number;
 }
 
-/** The scripts that one token claims. */
+/** The scripts that one principal claims. */
 interface Share {
   readonly owner: Owner;
   /** The entries, least recently used first. */
@@ -32,7 +33,7 @@ interface Share {
 export class ScriptCache {
   readonly #options: ScriptCacheOptions;
   readonly #byDigest = new Map<string, Entry>();
-  /** The same entries by text, because a lookup costs less than a digest. */
+  /** The same entries by source, because a lookup is cheaper than computing the digest. */
   readonly #byText = new Map<string, Entry>();
   readonly #shares = new Map<Owner, Share>();
   #sizeBytes = 0;
@@ -106,7 +107,10 @@ export class ScriptCache {
     while (this.#byDigest.size >= REDIS_SCRIPTS_MAX) this.#evict((share) => share.entries.size, by);
   }
 
-  /** Releases the oldest claim of the share that is largest by `measure`; in a tie, of `by`. */
+  /**
+   * Releases the oldest claim of the share that is largest by `measure`. In a tie, `by` loses its
+   * claim.
+   */
   #evict(measure: (share: Share) => number, by: Owner): void {
     const share = this.#shares.values().reduce((a, b) => {
       const difference = measure(b) - measure(a);

@@ -1,4 +1,5 @@
-// struct for scripts: values as C lays them out, and back. Source: the library's manual; limits are those of Redis.
+// The Lua `struct` library, which packs and unpacks values in C's binary layouts. It is implemented
+// from the library's manual, with Redis's limits.
 
 import { bytesFromLatin1, latin1FromBytes } from "../../base/bytes.ts";
 import { type Interpreter, type LuaFunction, type LuaState, LuaType } from "./interpreter.ts";
@@ -21,18 +22,24 @@ const INTEGER_SIZE_DEFAULT = 4;
 const ALIGNMENT_DEFAULT = 8;
 const NUMBER_MAX = 2 ** 31 - 1;
 
-/** One value of a layout. */
+/** One field of a format string. */
 interface Field {
-  /** Its letter: `b h l i` and their capitals are whole numbers, `c` and `s` texts, `x` nothing. */
+  /**
+   * Format letter: `b h l i`, their capitals and `T` are integers, `f` and `d` floats, `c` and `s`
+   * strings, and `x` padding.
+   */
   readonly kind: string;
-  /** 0 of a text whose length is not said. */
+  /** Size of the field; 0 for a variable-length string. */
   readonly sizeBytes: number;
-  /** Empty bytes before it. */
+  /** Number of alignment bytes before the field. */
   readonly padding: number;
   readonly isLittle: boolean;
 }
 
-/** Reads a layout's letters; each field is asked for when it is known where it begins. */
+/**
+ * Incremental parser of a format string. Fields are parsed one at a time, because padding depends
+ * on the offset.
+ */
 class Layout {
   readonly #lua: Interpreter;
   readonly #state: LuaState;
@@ -44,7 +51,7 @@ class Layout {
   constructor(lua: Interpreter, state: LuaState) {
     this.#lua = lua;
     this.#state = state;
-    // C's text ends with the first zero.
+    // A C string ends at the first NUL byte.
     this.#letters = lua.checkString(state, 1).split("\0", 1)[0];
   }
 
@@ -78,7 +85,7 @@ class Layout {
     this.#alignment = alignment;
   }
 
-  /** The next field, which begins at `offset` if it needs no padding. */
+  /** Returns the next field, with the padding that it needs at `offset`. */
   next(offset: number): Field | undefined {
     while (this.#at < this.#letters.length) {
       this.#lua.charge(1);

@@ -1,4 +1,5 @@
-// Values between Lua and the protocol, as Redis documents it: https://redis.io/docs/latest/develop/programmability/lua-api/
+// Converts between Lua values and Redis replies, as specified in
+// https://redis.io/docs/latest/develop/programmability/lua-api/
 
 import { assert } from "../../base/assert.ts";
 import { REDIS_REPLY_SIZE_BYTES_MAX } from "../../base/limits.ts";
@@ -22,23 +23,29 @@ import {
 import { type Interpreter, type LuaState, LuaType } from "./interpreter.ts";
 import { generalText, toInt64 } from "./numbers.ts";
 
-/** Digits that tell all numbers apart. */
+/** Number of significant digits that round-trips every double. */
 const ARGUMENT_DIGITS = 17;
-/** Values on the stack that one step into a table needs. */
+/** Stack slots needed per level of table nesting. */
 const STEP = 4;
 
-/** A number as Lua has it becomes whole. What 64 bits can't hold is the lowest number, as processors have it. */
+/**
+ * Truncates a Lua number to an integer. As on x86-64, values outside 64 bits become the lowest
+ * integer.
+ */
 function integerOf(value: number): number | bigint {
   const whole = Math.trunc(value);
   return Number.isSafeInteger(whole) ? whole + 0 : toInt64(whole);
 }
 
-/** A number as an argument of a command. */
+/** Formats a number as a command argument. */
 export function textOfNumber(value: number): string {
   return generalText(value, ARGUMENT_DIGITS);
 }
 
-/** Pushes what a command answered, in the form that a client of this version would get. */
+/**
+ * Pushes a command's reply as a Lua value, following the conversion rules of the given RESP
+ * version.
+ */
 export function pushReply(
   lua: Interpreter,
   state: LuaState,
@@ -110,7 +117,7 @@ function doubleOf({ text }: DoubleReply): number {
   return text === "inf" ? Infinity : text === "-inf" ? -Infinity : Number(text);
 }
 
-/** Tables with one of these fields stand for more than a list. */
+/** Field names that make a table convert to a reply type other than an array. */
 const MARKS = ["err", "ok", "double", "map", "set", "verbatim_string", "big_number"] as const;
 
 /** The number of characters that are searched for line breaks at a time. */
@@ -132,7 +139,7 @@ export function toErrorReply(lua: Interpreter, text: string): ErrorReply {
   return new ErrorReply(replaceBreaks(lua, text.replace(/^-/, ""), /[\r\n]+/g));
 }
 
-/** The least that a value adds to an encoded reply besides its text. */
+/** Minimum encoded size of a value, excluding its content. */
 const VALUE_OVERHEAD_BYTES = 3;
 
 /**
@@ -202,7 +209,10 @@ class ReplyReader {
     }
   }
 
-  /** The reply that a field, at the top of the stack, gives its table; undefined if it is not of the right type. */
+  /**
+   * Converts the marker field at the top of the stack to its table's reply. Returns undefined if it
+   * has the wrong type.
+   */
   #readMarked(mark: (typeof MARKS)[number]): Reply | undefined {
     const lua = this.#lua;
     const state = this.#state;

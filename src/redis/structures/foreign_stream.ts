@@ -1,4 +1,4 @@
-// A stream as `XINFO STREAM key FULL` of a Redis tells it, made into one of ours.
+// Builds a stream from a Redis server's reply to `XINFO STREAM key FULL`, for the importer.
 
 import type { Received } from "../protocol/reply_parser.ts";
 import { type Entry, Stream } from "./stream.ts";
@@ -33,7 +33,7 @@ function pendingOf(reply: Received): Pending {
 }
 
 function groupOf(fields: Fields): ConsumerGroup {
-  // Before version 7 it was not counted.
+  // Redis versions before 7 do not report this field.
   const read = fields.get("entries-read") as number | null | undefined;
   const pending = listIn(fields, "pending").map(pendingOf);
   const group = new ConsumerGroup(

@@ -1,4 +1,5 @@
-// Short structures as this node's latest commands have read or left them: the next command on one need not read its document.
+// LRU cache of decoded inline collections, validated by revision, so that consecutive commands on a
+// key need not parse its JSON again.
 
 import type { Revision } from "../../base/ids.ts";
 import { REDIS_KEPT_SIZE_BYTES_MAX } from "../../base/limits.ts";
@@ -10,20 +11,21 @@ import { structureOf } from "./structures.ts";
 interface Kept {
   readonly kind: Kind;
   readonly structure: ShortStructure;
-  /** Of the record whose document says the same. */
+  /** Revision of the record that the collection corresponds to. */
   readonly revision: Revision;
   readonly sizeBytes: number;
 }
 
 export class KeptStructures {
-  /** The one that was used longest ago first. */
+  /** Entries by key, least recently used first. */
   readonly #kept = new Map<Key, Kept>();
-  /** Of their documents. */
+  /** Total stored size of the cached collections. */
   #sizeBytes = 0;
 
   /**
-   * The structure that a record holds, if it is here. It is given away: commands change it in place, and nothing may come of
-   * that. Keep it again once its record is known.
+   * Removes and returns a record's collection if it is cached. The caller takes ownership, because
+   * commands modify it in place and may then be aborted. Call `keep` once the resulting record is
+   * known.
    */
   take<K extends Kind>({ key, revision }: RecordView, kind: K): ShortKinds[K] | undefined {
     const kept = this.#kept.get(key);
@@ -33,7 +35,10 @@ export class KeptStructures {
     return isSame ? kept.structure as ShortKinds[K] : undefined;
   }
 
-  /** What a record holds, to be looked at in this turn only. Throws as {@linkcode structureOf}. */
+  /**
+   * Returns a record's collection for reading, valid only in this event-loop turn. Throws like
+   * {@linkcode structureOf}.
+   */
   read<K extends Kind>(record: RecordView | undefined, kind: K): StructureKinds[K] | undefined {
     if (record === undefined) return undefined;
     const structure = this.take(record, kind) ?? structureOf(record, kind) as ShortKinds[K];

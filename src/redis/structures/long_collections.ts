@@ -1,5 +1,6 @@
-// Hashes, lists, sets and sorted sets whose items stand in lists beside their record (store/long/layouts.ts). Commands use
-// them as they use short ones; an item is found without a look at the others.
+// Large hashes, lists, sets and sorted sets, whose items are stored in B+ trees outside the record
+// (`store/long/layouts.ts`). They offer commands the same interface as the inline forms, and access
+// an item in logarithmic time.
 
 import { latin1FromRange } from "../../base/bytes.ts";
 import { REDIS_ITEMS_CHANGED_MAX, REDIS_ITEMS_READ_MAX } from "../../base/limits.ts";
@@ -11,7 +12,7 @@ import { Cost, spend, spendBytes } from "../budget.ts";
 const made = new NewItem();
 const seen = new Item();
 
-/** A draft that charges its edits to the request's budget. */
+/** A working copy of a large collection that charges its edits to the request's budget. */
 export class MeteredDraft extends LongDraft {
   override splice(number: number, place: number, removed: number, item?: ItemBytes): void {
     spend(item === undefined ? Cost.edit : editCost(item));
@@ -33,7 +34,7 @@ function editCost({ at, end }: ItemBytes): number {
   return Cost.edit + (end - at) * Cost.scannedByte;
 }
 
-/** Returns the place of the key that `item` holds, as `ItemList.find` does, and charges the search. */
+/** Returns the index of the key in `item`, like `ItemList.find`, and charges the search. */
 export function findKey(list: ItemList, { bytes, keyAt, end }: NewItem): number {
   spend(Cost.search + (end - keyAt) * Cost.scannedByte);
   return list.find(bytes, keyAt, end);
@@ -53,7 +54,10 @@ export function valueIn({ bytes, valueAt, end }: Item): string {
   return copyText(bytes, valueAt, end);
 }
 
-/** Throws CommandError if these are more members than a command may look at (RULES 77). */
+/**
+ * Throws `CommandError` if one command may not read this many members (invariant:
+ * bounded-collection-access).
+ */
 export function checkCount(count: number): void {
   if (count <= REDIS_ITEMS_READ_MAX) return;
   throw new CommandError(
@@ -61,7 +65,7 @@ export function checkCount(count: number): void {
   );
 }
 
-/** What items of [from, to) hold. Throws CommandError if they are too many. */
+/** Decodes the items in [from, to). Throws `CommandError` if there are too many. */
 export function readItems<T>(
   list: ItemList,
   from: number,
@@ -79,7 +83,7 @@ export function readItems<T>(
   return found;
 }
 
-/** A value whose items are changed in a draft. */
+/** Base class of large collections, which are modified through a working copy. */
 abstract class LongCollection {
   readonly draft: LongDraft;
 
@@ -91,15 +95,17 @@ abstract class LongCollection {
     return this.draft.list(0).size;
   }
 
-  /** Where an item with this key is, or would be; `found` of the list says which. */
+  /**
+   * Returns the index at which a key is or would be. The list's `found` is set if it is present.
+   */
   protected placeOf(list: ItemList, key: string): number {
     return findKey(list, made.begin(key.length).text(key));
   }
 
-  /** The list whose keys are members or fields alone. */
+  /** Number of the item list that is keyed by member or field. */
   protected readonly byKey: number = 0;
 
-  /** How many of its items stand before the one after this. */
+  /** Returns the index of the first item whose key is greater than `key`. */
   placeAfter(key: string): number {
     const list = this.draft.list(this.byKey);
     const place = this.placeOf(list, key);
@@ -139,7 +145,7 @@ export class LongHash extends LongCollection implements Iterable<[string, string
     return this.removeKey(0, field);
   }
 
-  /** Those of [from, to) in the order of their bytes. */
+  /** Returns the fields and values at indexes [from, to), in bytewise field order. */
   slice(from: number, to: number): [string, string][] {
     return readItems(this.draft.list(0), from, to, (item) => [keyIn(item), valueIn(item)]);
   }
@@ -174,7 +180,7 @@ export class LongSet extends LongCollection implements Iterable<string> {
     return this.removeKey(0, member);
   }
 
-  /** As of {@linkcode LongHash}. */
+  /** Returns the members at indexes [from, to), in bytewise order. */
   slice(from: number, to: number): string[] {
     return readItems(this.draft.list(0), from, to, keyIn);
   }
@@ -184,7 +190,7 @@ export class LongSet extends LongCollection implements Iterable<string> {
   }
 }
 
-/** The part of an array that commands on lists use. */
+/** A large list, with the subset of the array interface that list commands use. */
 export class LongList extends LongCollection implements Iterable<string> {
   get length(): number {
     return this.size;
@@ -196,12 +202,12 @@ export class LongList extends LongCollection implements Iterable<string> {
     return from >= 0 && from < list.size ? valueIn(list.at(from, seen)) : undefined;
   }
 
-  /** Neither place is negative. */
+  /** Returns the elements in [from, to). Negative indexes are not supported. */
   slice(from = 0, to = this.size): string[] {
     return readItems(this.draft.list(0), from, to, valueIn);
   }
 
-  /** As of an array; `removed` may be `Infinity`. */
+  /** Works like `Array.prototype.splice`. `removed` may be `Infinity`. */
   splice(from: number, removed: number, ...added: readonly string[]): string[] {
     const taken = this.slice(from, from + removed);
     this.remove(from, taken.length);
@@ -212,7 +218,10 @@ export class LongList extends LongCollection implements Iterable<string> {
     return taken;
   }
 
-  /** Places in [from, to), which is not empty, of members that equal a text, ascending. They are compared where they stand. */
+  /**
+   * Returns the ascending indexes of `text` in the non-empty range [from, to). Elements are
+   * compared in place, without copying.
+   */
   search(text: string, from: number, to: number): number[] {
     const list = this.draft.list(0);
     spend(text.length * Cost.copiedByte);
@@ -231,7 +240,7 @@ export class LongList extends LongCollection implements Iterable<string> {
     return found;
   }
 
-  /** Removes any number of members, without a look at them. */
+  /** Removes any number of elements without reading them. */
   remove(from: number, count: number): void {
     if (count > 0) this.draft.splice(0, from, count);
   }
@@ -246,18 +255,19 @@ function scoredIn({ bytes, keyAt, valueAt }: Item): Scored {
 }
 
 /**
- * Its members stand in list 0 by their scores, and in list 1 by themselves. Where very many go at once, they leave list 0;
- * what is left of them in list 1 is no member any more, and is taken out in steps (tidying.ts, RULES 76).
+ * A large sorted set. List 0 orders the members by score, and list 1 indexes them by name. A bulk
+ * removal deletes them only from list 0. The orphaned entries in list 1 are ignored, and
+ * `tidying.ts` deletes them incrementally (invariant: sorted-set-indexes).
  */
 export class LongSortedSet extends LongCollection {
   protected override readonly byKey = 1;
 
-  /** Whether list 1 has items that are no members. */
+  /** Whether list 1 has orphaned entries. */
   get hasLeftovers(): boolean {
     return this.draft.list(1).size > this.size;
   }
 
-  /** Of an item of list 1. */
+  /** Returns whether an entry of list 1 is orphaned. */
   #isLeftover({ member, score }: Scored): boolean {
     if (!this.hasLeftovers) return false;
     this.#placeOf(member, score);
@@ -270,7 +280,9 @@ export class LongSortedSet extends LongCollection {
     return scores.found ? this.#scoreAt(place, member) : undefined;
   }
 
-  /** The score of a member whose item of list 1 stands there; undefined if it is none any more. */
+  /**
+   * Returns the score in the entry at an index of list 1, or undefined if the entry is orphaned.
+   */
   #scoreAt(place: number, member: string): number | undefined {
     const { bytes, valueAt } = this.draft.list(1).at(place, seen);
     const score = scoreAt(bytes, valueAt);
@@ -298,7 +310,7 @@ export class LongSortedSet extends LongCollection {
     return low;
   }
 
-  /** Members of ranks [from, to). */
+  /** Returns the members with ranks [from, to). */
   slice(from: number, to: number): Scored[] {
     return readItems(this.draft.list(0), from, to, scoredIn);
   }
@@ -330,8 +342,8 @@ export class LongSortedSet extends LongCollection {
   }
 
   /**
-   * Looks at `count` items of list 1 after one, or from the first on, and takes out leftovers. Returns the last of them;
-   * undefined: all were seen.
+   * Examines `count` entries of list 1, after `after` or from the start, and removes the orphaned
+   * ones. Returns the last member examined, or undefined at the end of the list.
    */
   tidy(after: string | undefined, count: number): string | undefined {
     let place = after === undefined ? 0 : this.placeAfter(after);
@@ -343,7 +355,7 @@ export class LongSortedSet extends LongCollection {
     return items.length === count ? items[count - 1].member : undefined;
   }
 
-  /** Some items of list 1, in the order of their bytes, which changes of scores do not disturb. */
+  /** Returns entries of list 1 in bytewise member order, which score changes do not affect. */
   byMember(from: number, to: number): Scored[] {
     return readItems(this.draft.list(1), from, to, (item) => ({
       member: keyIn(item),
@@ -351,7 +363,7 @@ export class LongSortedSet extends LongCollection {
     }));
   }
 
-  /** The members among items of list 1. */
+  /** Removes the orphaned entries from a page of list 1. */
   membersOf(items: readonly Scored[]): readonly Scored[] {
     return this.hasLeftovers ? items.filter((item) => !this.#isLeftover(item)) : items;
   }

@@ -1,5 +1,6 @@
-// A stream whose entries and pending ones stand in lists (store/long/stream_layout.ts). Commands use it as a short one: only
-// what it knows of itself, its groups and their consumers is read whole.
+// Large streams, whose entries and pending entries are stored in B+ trees outside the record
+// (`store/long/stream_layout.ts`). They offer commands the same interface as inline streams. Only
+// the metadata of the stream, its groups and their consumers is loaded in full.
 
 import {
   bytesOfId,
@@ -17,9 +18,9 @@ import type { ItemsById, StreamId } from "./stream_id.ts";
 import { Cost, spend } from "../budget.ts";
 
 const [ENTRIES, FACTS, PENDING, BY_CONSUMER] = [0, 1, 2, 3];
-/** Later than an id, and than the text of a consumer. */
+/** Key suffix that sorts after every encoded ID and every encoded consumer name. */
 const BEYOND_IDS = "\xff".repeat(17);
-/** Where the consumer begins in the value of a pending item: after two numbers. */
+/** Offset of the consumer name in a pending item's value, after two 8-byte numbers. */
 const CONSUMER_OFFSET = 16;
 const made = new NewItem();
 const seen = new Item();
@@ -28,7 +29,7 @@ function find(draft: LongDraft, list: number, key: string): number {
   return findKey(draft.list(list), made.begin(key.length).text(key));
 }
 
-/** Gives a key another value; undefined: none. */
+/** Sets a key's value, or deletes the key if `value` is undefined. */
 function put(draft: LongDraft, list: number, key: string, value: string | undefined): void {
   const place = find(draft, list, key);
   const removed = draft.list(list).found ? 1 : 0;
@@ -78,7 +79,7 @@ class LongEntries implements ItemsById<Entry> {
     return readItems(this.#draft.list(ENTRIES), from, to, (item) => this.#entryIn(item));
   }
 
-  /** New entries are the last ones. */
+  /** Removes `count` entries at `from`. Added entries are always appended. */
   splice(from: number, count: number, ...added: readonly Entry[]): void {
     if (count > 0) this.#draft.splice(ENTRIES, from, count);
     for (const { id, fields, values } of added) {
@@ -93,18 +94,18 @@ class LongEntries implements ItemsById<Entry> {
   }
 }
 
-/** Those of one group, in the order of their ids. */
+/** The pending entries of one group, in ID order. */
 class LongPending implements PendingItems {
   readonly #draft: LongDraft;
   readonly #group: string;
 
-  /** `group` is the text that its keys begin with. */
+  /** `group` is the encoded key prefix of the group. */
   constructor(draft: LongDraft, group: string) {
     this.#draft = draft;
     this.#group = group;
   }
 
-  /** Where the items of a list begin and end that have this prefix, which ids follow. */
+  /** Returns the index range of the items whose keys start with `prefix`. */
   #range(list: number, prefix: string): [from: number, to: number] {
     return [
       find(this.#draft, list, prefix),
@@ -148,7 +149,7 @@ class LongPending implements PendingItems {
     for (const pending of added) this.put(pending);
   }
 
-  /** Returns the place of an id in the pending list, and its consumer if the id is there. */
+  /** Returns the index of an ID in the pending list, and its consumer if the ID is present. */
   #locate(idBytes: string): { place: number; owner: string | undefined } {
     const list = this.#draft.list(PENDING);
     const place = find(this.#draft, PENDING, this.#group + idBytes);
@@ -207,7 +208,7 @@ class LongPending implements PendingItems {
 
 export class LongStream extends Stream {
   readonly draft: LongDraft;
-  /** What list 1 holds. */
+  /** Contents of the metadata list as of the last `flush`. */
   readonly #facts = new Map<string, string>();
 
   constructor(draft: LongDraft) {
@@ -217,7 +218,7 @@ export class LongStream extends Stream {
     for (
       const [key, value] of readItems(list, 0, list.size, (item) => [keyIn(item), valueIn(item)])
     ) {
-      spend(Cost.key); // Parsing the fact here, and comparing it in `flush`.
+      spend(Cost.key); // Parsing the item here, and comparing it in `flush`.
       this.#facts.set(key, value);
       const place = new StreamItemReader(key);
       const held = new StreamItemReader(value);
@@ -253,7 +254,7 @@ export class LongStream extends Stream {
     return super.removeGroup(name);
   }
 
-  /** Brings what has changed of the facts into the draft. */
+  /** Writes the changed metadata to the working copy. */
   flush(): void {
     const now = new Map([[
       "",

@@ -1,4 +1,5 @@
-// A structure as documents of some of its members each, which make a long one together (store/long/layouts.ts).
+// Splits a collection into JSON pages, from which the store assembles a large collection
+// (`store/long/layouts.ts`). The importer uses it.
 
 import { ITEMS_PAGE_MAX, ITEMS_PAGE_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { itemsAfter, type ItemsPosition, LongDraft } from "../../store/mod.ts";
@@ -9,12 +10,15 @@ import { Stream } from "./stream.ts";
 import { ConsumerGroup } from "./stream_group.ts";
 import { CONTENT_TYPES, type Kind, type ShortStructure } from "./structure.ts";
 
-/** What is pending in a stream stands in two lists. */
+/**
+ * Page limits. The item limit is halved because each pending entry of a stream is stored in two
+ * lists.
+ */
 const PAGE = { itemsMax: ITEMS_PAGE_MAX / 2, sizeBytesMax: ITEMS_PAGE_SIZE_BYTES_MAX };
 
 export function* pagesOf(kind: Kind, structure: ShortStructure): Generator<string, void, void> {
   const draft = new LongDraft();
-  for (const _ of copyInto(draft, structure)) draft.take(); // edits are not asked for
+  for (const _ of copyInto(draft, structure)) draft.take(); // discard the edit log
   let after: ItemsPosition | undefined;
   do {
     const page = itemsAfter(CONTENT_TYPES[kind], draft.lists, after, PAGE)!;
@@ -23,7 +27,7 @@ export function* pagesOf(kind: Kind, structure: ShortStructure): Generator<strin
   } while (after !== undefined);
 }
 
-/** Stops after each member. */
+/** Copies a collection into a working copy, yielding after each member. */
 function* copyInto(draft: LongDraft, structure: ShortStructure): Generator<void> {
   if (structure instanceof Stream) return yield* copyStream(new LongStream(draft), structure);
   if (structure instanceof Map) {

@@ -1,4 +1,5 @@
-// Members in the order of their scores, those of one score in the order of their bytes.
+// Inline sorted set: an array ordered by score and then bytewise by member, with a map from member
+// to score.
 
 import { Cost, spend } from "../budget.ts";
 
@@ -7,7 +8,7 @@ export interface Scored {
   readonly score: number;
 }
 
-/** Where something would stand: before `a`, at it, or after it. */
+/** Comparator for binary search: negative if `a` precedes the target. */
 type Order = (a: Scored) => number;
 
 function compare(a: Scored, b: Scored): number {
@@ -19,10 +20,10 @@ function compare(a: Scored, b: Scored): number {
 
 export class SortedSet {
   readonly #scores: Map<string, number>;
-  /** Ascending. */
+  /** Members in ascending order. */
   readonly #ranked: Scored[];
 
-  /** Of members that differ, in any order. */
+  /** `members` must be distinct, and may be in any order. */
   constructor(members: Iterable<Scored> = []) {
     const ranked = [...members];
     spend(ranked.length * Cost.hashedMember);
@@ -39,12 +40,12 @@ export class SortedSet {
     return this.#scores.size;
   }
 
-  /** Ascending. */
+  /** Members in ascending order. */
   get ranked(): readonly Scored[] {
     return this.#ranked;
   }
 
-  /** Members of ranks [from, to). */
+  /** Returns the members with ranks [from, to). */
   slice(from: number, to: number): Scored[] {
     return this.#ranked.slice(from, to);
   }
@@ -53,7 +54,7 @@ export class SortedSet {
     return this.#scores.get(member);
   }
 
-  /** How many members stand before this one; undefined if it is none. */
+  /** Returns a member's zero-based rank, or undefined if it is absent. */
   rank(member: string): number | undefined {
     const score = this.#scores.get(member);
     return score === undefined
@@ -61,7 +62,7 @@ export class SortedSet {
       : this.countBefore((one) => compare(one, { member, score }));
   }
 
-  /** How many members `order` puts before what it looks for. */
+  /** Returns the number of members for which `order` is negative, by binary search. */
   countBefore(order: Order): number {
     let low = 0;
     let high = this.#ranked.length;
@@ -84,7 +85,7 @@ export class SortedSet {
     this.#scores.set(member, score);
   }
 
-  /** False if it was none. */
+  /** Removes a member. Returns false if it was absent. */
   delete(member: string): boolean {
     const rank = this.rank(member);
     if (rank === undefined) return false;

@@ -1,5 +1,5 @@
-// A stream: entries in the order of their ids, which only grow. It also knows its past: what was added and deleted, and
-// how far groups of consumers have read.
+// Redis stream: an append-only sequence of entries with increasing IDs, its consumer groups, and
+// the counters from which group lag is computed.
 
 import {
   compareIds,
@@ -15,32 +15,32 @@ import type { ConsumerGroup, PendingItems } from "./stream_group.ts";
 
 export interface Entry {
   readonly id: StreamId;
-  /** One at least. */
+  /** Field names. Never empty. */
   readonly fields: readonly string[];
-  /** One for each field. */
+  /** One value per field. */
   readonly values: readonly string[];
 }
 
-/** Which of the oldest entries go. */
+/** Trimming options of XADD and XTRIM. */
 export interface Trimming {
-  /** How many may stay, or the smallest id that stays. */
+  /** MAXLEN (a number) or MINID (an ID). */
   readonly keeps: number | StreamId;
-  /** Entries go in pieces of this length only. 1: exactly those that should. */
+  /** Granularity of trimming in entries; 1 for exact trimming. */
   readonly pieceLength: number;
-  /** How many go at most. */
+  /** Maximum number of entries to remove. */
   readonly countMax: number;
 }
 
 export class Stream {
-  /** In the order of their ids. */
+  /** Entries in ID order. */
   readonly entries: ItemsById<Entry>;
-  /** By name. */
+  /** Consumer groups by name. */
   readonly groups: Map<string, ConsumerGroup>;
-  /** The greatest id that an entry ever had. *Invariant:* no entry has a greater one. */
+  /** Last generated ID. Invariant: no entry has a greater ID. */
   last = ZERO_ID;
-  /** How many entries there ever were. */
+  /** Number of entries ever added. */
   added = 0;
-  /** The greatest id that was deleted by itself; what was trimmed does not count. */
+  /** Greatest ID removed by XDEL. Trimming does not update it. */
   deleted = ZERO_ID;
 
   constructor(entries: ItemsById<Entry> = [], groups: Map<string, ConsumerGroup> = new Map()) {
@@ -48,13 +48,19 @@ export class Stream {
     this.groups = groups;
   }
 
-  /** An id for a new entry: the time, or the id after the last one if that is later. Undefined: there is none left. */
+  /**
+   * Generates an ID from the time, or the successor of the last ID if that is greater. Returns
+   * undefined if IDs are exhausted.
+   */
   idAt(timeMs: number): StreamId | undefined {
     const id: StreamId = `${timeMs}-0`;
     return compareIds(id, this.last) > 0 ? id : idAfter(this.last);
   }
 
-  /** An id with these milliseconds; undefined if all of them are smaller than the last id. */
+  /**
+   * Generates the next ID with the given milliseconds part, or returns undefined if none exceeds
+   * the last ID.
+   */
   idWithin(milliseconds: string): StreamId | undefined {
     const next = idAfter(this.last);
     if (next !== undefined && millisecondsOf(next) === milliseconds) return next;
@@ -62,7 +68,7 @@ export class Stream {
     return compareIds(id, this.last) > 0 ? id : undefined;
   }
 
-  /** Its id is greater than the last one. */
+  /** Appends an entry, whose ID must exceed the last ID. */
   add(entry: Entry): void {
     this.entries.splice(this.entries.length, 0, entry);
     this.last = entry.id;
@@ -74,17 +80,19 @@ export class Stream {
     return place === undefined ? undefined : this.entries.at(place);
   }
 
-  /** Where a new group keeps what is pending. */
+  /** Creates the pending entries list of a new group. */
   pendingFor(_group: string): PendingItems {
     return [];
   }
 
-  /** False if there was none. */
+  /** Removes a group. Returns false if it did not exist. */
   removeGroup(name: string): boolean {
     return this.groups.delete(name);
   }
 
-  /** Places [from, to) of the entries with ids from `first` to `last`, both included. */
+  /**
+   * Returns the index range [from, to) of the entries with IDs from `first` to `last` inclusive.
+   */
   #placesOf(first: StreamId, last: StreamId): [from: number, to: number] {
     const to = countBefore(this.entries, last);
     return [
@@ -93,19 +101,21 @@ export class Stream {
     ];
   }
 
-  /** Entries with ids from `first` to `last`, both included; `count` of them at most. */
+  /** Returns up to `count` entries with IDs from `first` to `last` inclusive. */
   range(first: StreamId, last: StreamId, count = Infinity): Entry[] {
     const [from, to] = this.#placesOf(first, last);
     return from < to ? this.entries.slice(from, Math.min(to, from + count)) : [];
   }
 
-  /** The same from the greatest id down. */
+  /**
+   * Works like `range`, but starts at the greatest ID and returns the entries in descending order.
+   */
   rangeDown(first: StreamId, last: StreamId, count = Infinity): Entry[] {
     const [from, to] = this.#placesOf(first, last);
     return from < to ? this.entries.slice(Math.max(from, to - count), to).reverse() : [];
   }
 
-  /** False if there was none. */
+  /** Deletes an entry. Returns false if it did not exist. */
   delete(id: StreamId): boolean {
     const place = placeOf(this.entries, id);
     if (place === undefined) return false;
@@ -114,12 +124,12 @@ export class Stream {
     return true;
   }
 
-  /** Returns how many entries have gone. */
+  /** Removes the oldest entries and returns their number. */
   trim({ keeps, pieceLength, countMax }: Trimming): number {
     const { length } = this.entries;
     const due = typeof keeps === "number" ? length - keeps : countBefore(this.entries, keeps);
     let count = 0;
-    // Pieces are counted from the first entry ever, so that a part of one goes first.
+    // Chunks are aligned to the first entry ever added, so the oldest chunk may be partial.
     let next = pieceLength - (this.added - length) % pieceLength;
     while (count < due) {
       const end = Math.min(next, length);
@@ -131,16 +141,19 @@ export class Stream {
     return count;
   }
 
-  // --------------------------------------------------------------------------------------------- how far groups are
+  // ---------------------------------------------------------------------------- group progress
 
-  /** Whether entries may be missing among those from `id` on. */
+  /** Returns whether XDEL may have removed entries at or after `id`. */
   #hasGapsFrom(id: StreamId): boolean {
     if (this.entries.length === 0 || this.deleted === ZERO_ID) return false;
     return compareIds(this.entries.at(0)!.id, this.deleted) <= 0 &&
       compareIds(id, this.deleted) <= 0;
   }
 
-  /** How many entries there ever were up to this id; undefined if that can't be told. */
+  /**
+   * Returns the number of entries ever added up to and including `id`, or undefined if that is
+   * unknown.
+   */
   #countThrough(id: StreamId): number | undefined {
     const { entries, added, last, deleted } = this;
     if (added === 0) return 0;
@@ -154,7 +167,7 @@ export class Stream {
     return added - entries.length + (place === 0 ? 1 : 0);
   }
 
-  /** An entry goes to a group for the first time, if it is later than the group's last. */
+  /** Advances a group's position to a newly delivered entry. Earlier IDs are ignored. */
   advance(group: ConsumerGroup, id: StreamId): void {
     if (compareIds(id, group.last) <= 0) return;
     if (group.read !== undefined && !this.#hasGapsFrom(id)) group.read++;
@@ -162,7 +175,9 @@ export class Stream {
     group.last = id;
   }
 
-  /** How many entries a group has not been given yet; undefined if that can't be told. */
+  /**
+   * Returns the number of entries not yet delivered to a group, or undefined if that is unknown.
+   */
   lagOf(group: ConsumerGroup): number | undefined {
     if (this.added === 0) return 0;
     const read = group.read !== undefined && !this.#hasGapsFrom(group.last)

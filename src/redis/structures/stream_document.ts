@@ -1,18 +1,19 @@
-// A stream's document. Field names repeat from entry to entry, so each entry names a list of them by its place:
+// JSON codec for inline streams. Field names repeat across entries, so each entry refers to a
+// shared field list by index:
 //
-//   {"entries": [["1700000000000-0", 0, "value", …], …],                 ascending; values of the fields in `fields[0]`
+//   {"entries": [["1700000000000-0", 0, "value", …], …],   ascending; values for `fields[0]`
 //    "fields": [["field", …], …],
-//    "last": "1700000000000-0",                                            the greatest id that an entry ever had
-//    "added": 1,                                                           entries that there ever were
-//    "deleted": "0-0",                                                     the greatest id that was deleted
+//    "last": "1700000000000-0",                            last generated ID
+//    "added": 1,                                           number of entries ever added
+//    "deleted": "0-0",                                     greatest deleted ID
 //    "groups": {"group": {
-//      "last": "1700000000000-0",                                          the latest entry that it has been given
-//      "read": 1,                                                          entries up to that one; null: not known
+//      "last": "1700000000000-0",                          last delivered ID
+//      "read": 1,                                          entries read; null if unknown
 //      "consumers": {"consumer": {
-//        "seen": 1700000000123,                                            when it was heard of last
-//        "pending": [["1700000000000-0", 1700000000123, 1], …]}}}}}        not acknowledged: id, delivered when, how often
+//        "seen": 1700000000123,                            time of last activity
+//        "pending": [["1700000000000-0", 1700000000123, 1], …]}}}}}   ID, delivery time and count
 //
-// What changes with every new entry comes after the entries: then most of the document stays where it is.
+// The metadata follows the entries, so that an append changes only a suffix of the JSON.
 
 import { listOf, membersOf, type Quote, writeByteJson } from "../../base/byte_json.ts";
 import { type Entry, Stream } from "./stream.ts";
@@ -21,10 +22,10 @@ import { compareIds, isStreamId, type StreamId } from "./stream_id.ts";
 
 // --------------------------------------------------------------------------------------------- writing
 
-/** The lists of fields that entries have, each once. */
+/** The distinct field lists of a stream's entries. */
 class FieldLists {
   readonly all: (readonly string[])[] = [];
-  /** By the list itself, and by its fields. */
+  /** Index of each list, by identity and by its JSON. */
   readonly #places = new Map<readonly string[] | string, number>();
 
   placeOf(fields: readonly string[]): number {
@@ -53,14 +54,14 @@ function groupDocument(group: ConsumerGroup, quote: Quote): string {
 
 function rowsOf(entries: readonly Entry[], lists: FieldLists, quote: Quote): string {
   const rows = entries.map(({ id, fields, values }) => [id, lists.placeOf(fields), ...values]);
-  // Many texts at once take a fifth of the time.
+  // One `JSON.stringify` call is much faster than quoting each string separately.
   if (quote === JSON.stringify) return JSON.stringify(rows).slice(1, -1);
   return rows.map((row) =>
     `[${row.map((one) => typeof one === "string" ? quote(one) : one).join()}]`
   ).join();
 }
 
-/** The document, one character per byte. */
+/** Encodes a stream as JSON in a latin1 string. */
 export function streamDocument(stream: Stream): string {
   const { last, added, deleted } = stream;
   const lists = new FieldLists();
@@ -79,7 +80,7 @@ export function streamDocument(stream: Stream): string {
 
 // --------------------------------------------------------------------------------------------- reading
 
-/** Throws TypeError. */
+/** Throws `TypeError` unless the condition holds. */
 function check(condition: boolean): asserts condition {
   if (!condition) throw new TypeError("no stream");
 }
@@ -128,7 +129,7 @@ function groupOf(value: unknown, bytesOf: Quote): ConsumerGroup {
   return new ConsumerGroup(idOf(last), known, pending, new Map(seenMs));
 }
 
-/** What a parsed document holds. Throws TypeError if it is no stream. */
+/** Builds a stream from parsed JSON. Throws `TypeError` if it is not a valid stream. */
 export function streamOf(value: unknown, bytesOf: Quote): Stream {
   const { entries, fields, last, added, deleted, groups } = membersOf(value);
   const lists = listOf(fields).map((list) => textsOf(list, bytesOf));

@@ -1,10 +1,10 @@
-// The consumers of a stream that share its entries: each entry goes to one of them, and is pending until that one has
-// acknowledged it.
+// Consumer group of a stream. Each entry is delivered to one consumer of the group, and stays in
+// the pending entries list until it is acknowledged.
 
 import { compareIds, countBefore, type ItemsById, placeOf, type StreamId } from "./stream_id.ts";
 import { Cost, spend } from "../budget.ts";
 
-/** An entry that a consumer has got and not acknowledged. The entry itself may be deleted by now. */
+/** A delivered but unacknowledged entry. The entry itself may have been deleted since. */
 export interface Pending {
   readonly id: StreamId;
   readonly consumer: string;
@@ -14,22 +14,28 @@ export interface Pending {
 }
 
 export interface PendingItems extends ItemsById<Pending> {
-  /** Of one consumer, after an id; present where there is a quicker way than a look at all. */
+  /**
+   * Returns one consumer's pending entries after an ID. Implemented where an index avoids a full
+   * scan.
+   */
   of?(consumer: string, after: StreamId | undefined, countMax: number): Pending[];
   countOf?(consumer: string): number;
-  /** As in {@linkcode ConsumerGroup}; present where addressing by id is faster than by place. */
+  /**
+   * Works like `put` of {@linkcode ConsumerGroup}. Implemented where access by ID is faster than by
+   * index.
+   */
   put?(pending: Pending): void;
   release?(id: StreamId): boolean;
 }
 
 export class ConsumerGroup {
-  /** The latest entry that was delivered for the first time. */
+  /** Last delivered ID. */
   last: StreamId;
-  /** How many entries there ever were up to it; undefined: not known. */
+  /** Number of entries ever added up to `last`; undefined if unknown. */
   read: number | undefined;
-  /** By name: the partition time at which a consumer was heard of last. */
+  /** Partition time of each consumer's last activity, by name. */
   readonly seenMs: Map<string, number>;
-  /** In the order of their ids. *Invariant:* their consumers are among those of the group. */
+  /** Pending entries in ID order. Invariant: each belongs to a consumer in `seenMs`. */
   readonly pending: PendingItems;
 
   constructor(
@@ -44,13 +50,13 @@ export class ConsumerGroup {
     this.seenMs = seenMs;
   }
 
-  /** The names of its consumers, in the order of their bytes. */
+  /** Consumer names in bytewise order. */
   get consumers(): string[] {
     spend(this.seenMs.size * Cost.search);
     return [...this.seenMs.keys()].sort();
   }
 
-  /** `countMax` of them at most, after an id if one is given. */
+  /** Returns up to `countMax` pending entries of a consumer, after an ID if one is given. */
   pendingOf(consumer: string, after?: StreamId, countMax = Infinity): Pending[] {
     if (this.pending.of !== undefined) return this.pending.of(consumer, after, countMax);
     spend(this.pending.length * Cost.element);
@@ -68,7 +74,7 @@ export class ConsumerGroup {
     return place === undefined ? undefined : this.pending.at(place);
   }
 
-  /** Takes the place of what was pending with the same id. */
+  /** Adds a pending entry, replacing any with the same ID. */
   put(pending: Pending): void {
     if (this.pending.put !== undefined) return this.pending.put(pending);
     spend(Cost.search);
@@ -76,7 +82,7 @@ export class ConsumerGroup {
     this.pending.splice(place, this.pending.at(place)?.id === pending.id ? 1 : 0, pending);
   }
 
-  /** False if it was not pending. */
+  /** Removes a pending entry. Returns false if it was not pending. */
   release(id: StreamId): boolean {
     if (this.pending.release !== undefined) return this.pending.release(id);
     spend(Cost.search);
@@ -86,7 +92,7 @@ export class ConsumerGroup {
     return true;
   }
 
-  /** Removes a consumer. Returns how many entries were pending with it: no other consumer gets them. */
+  /** Removes a consumer and discards its pending entries. Returns their number. */
   dismiss(consumer: string): number {
     const own = this.pendingOf(consumer);
     for (const { id } of own) this.release(id);

@@ -1,13 +1,14 @@
-// Ids of a stream's entries: `MILLISECONDS-SEQUENCE`, two unsigned 64-bit numbers in decimal digits without zeros ahead.
-// They are kept as text: most are only compared, read and written.
+// Stream entry IDs: `MILLISECONDS-SEQUENCE`, two unsigned 64-bit decimal numbers without leading
+// zeros. They are kept as strings, because most are only compared, parsed from JSON and written
+// back.
 
 export type StreamId = `${string}-${string}`;
 
 const NUMBER_MAX = 2n ** 64n - 1n;
 const ID = /^(?:0|[1-9]\d{0,19})-(?:0|[1-9]\d{0,19})$/;
-/** An id that has a number of 20 digits is as long as this at least. */
+/** Minimum length of an ID that contains a 20-digit number, which may exceed 64 bits. */
 const WIDE_LENGTH = 22;
-/** As clients may write it: with zeros ahead, or without a sequence. */
+/** ID syntax accepted from clients, which allows leading zeros and a missing sequence number. */
 const LOOSE_ID = /^(\d{1,100})(?:-(\d{1,100}))?$/;
 
 export const ZERO_ID: StreamId = "0-0";
@@ -19,13 +20,16 @@ function numbersOf(id: string): [ms: bigint, sequence: bigint] {
   return [BigInt(id.slice(0, dash)), BigInt(id.slice(dash + 1))];
 }
 
-/** Whether a text is an id as it is kept. */
+/** Returns whether a value is an ID in canonical form. */
 export function isStreamId(text: unknown): text is StreamId {
   if (typeof text !== "string" || !ID.test(text)) return false;
   return text.length < WIDE_LENGTH || numbersOf(text).every((number) => number <= NUMBER_MAX);
 }
 
-/** What a client means by a text; `sequence` is that of an id without one. Undefined if it is no id. */
+/**
+ * Parses a client's ID into canonical form, with `sequence` as the default. Returns undefined if it
+ * is invalid.
+ */
 export function streamIdOf(text: string, sequence = "0"): StreamId | undefined {
   if (isStreamId(text)) return text;
   const match = LOOSE_ID.exec(text);
@@ -34,13 +38,13 @@ export function streamIdOf(text: string, sequence = "0"): StreamId | undefined {
   return isStreamId(id) ? id : undefined;
 }
 
-/** Negative if `a` is the smaller one, 0 if they are the same. */
+/** Compares two IDs numerically. The result is negative if `a` is smaller. */
 export function compareIds(a: StreamId, b: StreamId): number {
   if (a === b) return 0;
   const dash = a.indexOf("-");
   const other = b.indexOf("-");
   if (dash !== other) return dash - other;
-  // Digits without zeros ahead: of the same length they stand in the order of their numbers.
+  // Without leading zeros, digit strings of equal length compare like their numbers.
   if (a.length === b.length || a.slice(0, dash) !== b.slice(0, dash)) return a < b ? -1 : 1;
   return a.length - b.length;
 }
@@ -49,31 +53,31 @@ export function millisecondsOf(id: StreamId): string {
   return id.slice(0, id.indexOf("-"));
 }
 
-/** The smallest id that is greater; undefined if there is none. */
+/** Returns the successor of an ID, or undefined if it is the greatest. */
 export function idAfter(id: StreamId): StreamId | undefined {
   const [ms, sequence] = numbersOf(id);
   if (sequence < NUMBER_MAX) return `${ms}-${sequence + 1n}`;
   return ms < NUMBER_MAX ? `${ms + 1n}-0` : undefined;
 }
 
-/** The greatest id that is smaller; undefined if there is none. */
+/** Returns the predecessor of an ID, or undefined if it is the smallest. */
 export function idBefore(id: StreamId): StreamId | undefined {
   const [ms, sequence] = numbersOf(id);
   if (sequence > 0n) return `${ms}-${sequence - 1n}`;
   return ms > 0n ? `${ms - 1n}-${NUMBER_MAX}` : undefined;
 }
 
-/** Items in the order of their ids: an array, or what looks like one to streams. */
+/** An array-like sequence of items in ID order. */
 export interface ItemsById<T extends { readonly id: StreamId }> {
   readonly length: number;
   at(place: number): T | undefined;
   slice(from?: number, to?: number): T[];
   splice(from: number, count: number, ...added: T[]): unknown;
-  /** Present where there is a quicker way than {@linkcode countBefore}'s. */
+  /** Optional faster implementation of {@linkcode countBefore}. */
   countBefore?(id: StreamId): number;
 }
 
-/** How many items have smaller ids. */
+/** Returns the number of items with smaller IDs, by binary search. */
 export function countBefore<T extends { readonly id: StreamId }>(
   items: ItemsById<T>,
   id: StreamId,
@@ -89,7 +93,7 @@ export function countBefore<T extends { readonly id: StreamId }>(
   return low;
 }
 
-/** The place of the item with this id; undefined if there is none. */
+/** Returns the index of the item with this ID, if there is one. */
 export function placeOf<T extends { readonly id: StreamId }>(
   items: ItemsById<T>,
   id: StreamId,

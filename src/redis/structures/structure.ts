@@ -1,13 +1,15 @@
-// Hashes, lists, sets, sorted sets and streams: how one value of the cluster holds them. It is a JSON document, so that
-// people and programs read it through every door; its content type says which of them it is.
+// Collection types and the JSON codec of their inline form. A small hash, list, set, sorted set or
+// stream is stored as one JSON value, so that every frontend can read it. The content type
+// identifies the kind.
 //
 //   hash        {"field":"value",…}
 //   list, set   ["member",…]
 //   sorted set  [["member",score],…], ascending; an infinite score is 1e999 or -1e999
-//   stream      see stream_document.ts
+//   stream      see `stream_document.ts`
 //
-// Texts are the bytes that clients sent, which are UTF-8 as a rule. In a text that is not, each byte above 0x7f is
-// written as \udc80 to \udcff, which no other text has.
+// Strings are the bytes that clients sent, usually UTF-8. In a string that is not valid UTF-8, each
+// byte above 0x7f is escaped as a lone surrogate from \udc80 to \udcff, which valid text never
+// contains.
 
 import type { ContentType } from "../../store/types.ts";
 import {
@@ -27,7 +29,7 @@ import { streamDocument, streamOf } from "./stream_document.ts";
 import { Cost } from "../budget.ts";
 import { REDIS_DOCUMENT_SIZE_BYTES_MAX } from "../../base/limits.ts";
 
-/** As commands use them: short ones are read from documents, long ones stand in lists. */
+/** In-memory type of each kind of collection, either decoded from JSON or large. */
 export interface StructureKinds {
   readonly hash: Map<string, string> | LongHash;
   readonly list: string[] | LongList;
@@ -36,7 +38,7 @@ export interface StructureKinds {
   readonly stream: Stream;
 }
 
-/** Those that documents hold. */
+/** In-memory types of inline collections. */
 export interface ShortKinds {
   readonly hash: Map<string, string>;
   readonly list: string[];
@@ -45,12 +47,12 @@ export interface ShortKinds {
   readonly stream: Stream;
 }
 
-/** In Redis' words, as TYPE tells them. */
+/** Kind of collection, as named by Redis's TYPE command. */
 export type Kind = keyof StructureKinds;
 export type Structure = StructureKinds[Kind];
 export type ShortStructure = ShortKinds[Kind];
 export type LongStructure = LongHash | LongList | LongSet | LongSortedSet | LongStream;
-/** Those that are nothing without members: their keys go with the last one. */
+/** Kinds whose key is deleted together with the last member. */
 export type CollectionKind = Exclude<Kind, "stream">;
 export type Collection = StructureKinds[CollectionKind];
 type ShortCollection = ShortKinds[CollectionKind];
@@ -65,7 +67,7 @@ export const CONTENT_TYPES: Readonly<Record<Kind, ContentType>> = {
 
 const KINDS = new Map(Object.entries(CONTENT_TYPES).map(([kind, type]) => [type, kind as Kind]));
 
-/** The structure that a value of this type holds; undefined if it is a string. */
+/** Returns the kind of collection that a content type denotes, or undefined for a string. */
 export function kindOf(contentType: ContentType): Kind | undefined {
   return contentType.startsWith("application/x-redis-") ? KINDS.get(contentType) : undefined;
 }
@@ -89,7 +91,7 @@ const LONG_KINDS = {
   stream: LongStream,
 } as const;
 
-/** The structure whose items a draft has. */
+/** Wraps a working copy of items as a large collection of the given kind. */
 export function longStructure<K extends Kind>(kind: K, draft: LongDraft): StructureKinds[K] {
   return new LONG_KINDS[kind](draft) as StructureKinds[K];
 }
@@ -102,7 +104,7 @@ export function sizeOf(structure: Collection): number {
   return Array.isArray(structure) ? structure.length : structure.size;
 }
 
-/** Whether a key would not exist with it. */
+/** Returns whether a collection is empty and its key must be deleted. Empty streams are kept. */
 export function isNothing(structure: Structure): boolean {
   return !(structure instanceof Stream) && sizeOf(structure) === 0;
 }
@@ -124,7 +126,7 @@ function documentOf(structure: ShortCollection, quote: Quote): string {
   return `[${Array.from(structure, quote).join()}]`;
 }
 
-/** Returns the units of work that writing the structure takes. Its members may share strings. */
+/** Returns the units of work needed to store a collection. Its members may share strings. */
 export function storageCost(structure: ShortStructure): number {
   let count = 0;
   let sizeBytes = 0;
@@ -140,7 +142,7 @@ export function storageCost(structure: ShortStructure): number {
     for (const { pending } of structure.groups.values()) count += 2 * pending.length;
   } else if (structure instanceof SortedSet) {
     for (const { member } of structure.ranked) add(member);
-    count *= 2; // A long sorted set keeps each member in two lists.
+    count *= 2; // A large sorted set stores each member in two lists.
   } else if (structure instanceof Map) {
     for (const [field, value] of structure) {
       add(field);
@@ -153,7 +155,7 @@ export function storageCost(structure: ShortStructure): number {
   return count * perMember + sizeBytes * Cost.documentByte;
 }
 
-/** The document, one character per byte. */
+/** Encodes a collection as JSON in a latin1 string. */
 export function encodeStructure(structure: ShortStructure): string {
   return structure instanceof Stream
     ? streamDocument(structure)
@@ -168,7 +170,10 @@ function scoredOf(pair: unknown, bytesOf: (text: string) => string): Scored {
   return { member: textOf(member, bytesOf), score };
 }
 
-/** What a document holds; undefined if it is not of this kind: other doors take any bytes. */
+/**
+ * Decodes a collection. Returns undefined if the JSON is invalid, which is possible because other
+ * frontends can write any bytes.
+ */
 export function decodeStructure<K extends Kind>(
   kind: K,
   document: string,

@@ -1,4 +1,5 @@
-// What commands on structures work with: the structures that some keys hold, to be looked at and changed in place.
+// The accessor through which commands read collections and modify them in place, and helpers that
+// decode records.
 
 import {
   isLong,
@@ -20,26 +21,41 @@ import {
 } from "./structure.ts";
 import { Cost, spend, spendBytes } from "../budget.ts";
 
-/** What a key may hold to clients of Redis. */
+/** Type of a key's value as Redis clients see it. */
 export type Held = Kind | "string";
 
-/** *Contract:* after a structure is changed in place, `changed` is called for it, or the change is lost. */
+/**
+ * Access to the collections of one command. After modifying a collection, call `changed`, or the
+ * change is lost.
+ */
 export interface Structures {
-  /** For keys that the command does not name: call it once with all that are to be looked at, before any is. */
+  /**
+   * Declares keys that are not among the command's arguments. Call it once with all of them, before
+   * reading any.
+   */
   need(keys: Iterable<Key>): void;
-  /** Undefined: there is no such key. */
+  /** Returns the type of a key's value, or undefined if the key is absent. */
   heldBy(key: Key): Held | undefined;
-  /** The string that a key holds; undefined if it holds none. */
+  /** Returns a key's string value, or undefined if it is absent or a collection. */
   text(key: Key): string | undefined;
-  /** Bytes of a key and of what it holds, as they are kept; undefined: there is no such key. */
+  /** Returns the stored size of a key and its value, or undefined if the key is absent. */
   sizeBytes(key: Key): number | undefined;
-  /** Undefined: there is no such key. Throws CommandError if it holds something else. */
+  /**
+   * Returns a key's collection, or undefined if the key is absent. Throws `CommandError` for
+   * another type.
+   */
   find<K extends Kind>(key: Key, kind: K): StructureKinds[K] | undefined;
-  /** The same; without a key an empty one, which is kept if `changed` is called for it. */
+  /**
+   * Works like `find`, but returns an empty collection for an absent key. It is stored only if
+   * `changed` is called.
+   */
   open<K extends CollectionKind>(key: Key, kind: K): StructureKinds[K];
-  /** The key keeps its time to live. One whose structure is empty is removed, unless it is a stream. */
+  /**
+   * Marks a collection as modified. The TTL is kept. An empty collection is deleted, unless it is a
+   * stream.
+   */
   changed(key: Key): void;
-  /** Replaces whatever the key holds, its time to live included. */
+  /** Replaces the key's value and clears its TTL. */
   replace<K extends Kind>(key: Key, kind: K, structure: StructureKinds[K]): void;
 }
 
@@ -47,7 +63,9 @@ export function heldIn(record: RecordView | undefined): Held | undefined {
   return record && (kindOf(record.contentType) ?? "string");
 }
 
-/** What Redis' own structures would add to a key is not counted. */
+/**
+ * Returns the size of a record's key, content type and stored value, without any index overhead.
+ */
 export function sizeBytesIn(record: RecordView | undefined): number | undefined {
   return record && record.key.length + record.contentType.length + storedLength(record.value);
 }
@@ -62,7 +80,10 @@ export function textIn(record: RecordView | undefined): string | undefined {
   return record !== undefined && heldIn(record) === "string" ? readValue(record.value) : undefined;
 }
 
-/** The structure in a record. Throws CommandError if it holds something else. */
+/**
+ * Decodes a record's inline collection. Throws `CommandError` if it is of another type, large or
+ * malformed.
+ */
 export function structureOf<K extends Kind>(
   record: RecordView | undefined,
   kind: K,

@@ -1,5 +1,5 @@
-// Commands that take from lists and sorted sets, and wait where there is nothing: what queues of jobs are made of. Between
-// MULTI and EXEC they don't wait.
+// Blocking pops and moves on lists and sorted sets (BLPOP, BLMOVE, BZPOPMIN and others), which job
+// queues rely on. Inside MULTI/EXEC they do not block.
 
 import type { Key } from "../../../store/types.ts";
 import { NO_LIST, type Reply } from "../../protocol/reply.ts";
@@ -11,12 +11,12 @@ import { type End, endOf, move, popMany, takeFromFirst } from "./lists.ts";
 import { numberOf } from "./scores.ts";
 import { popManyScored, takeScoredFromFirst } from "./sorted_sets.ts";
 
-/** All but the last word, which is the time. */
+/** Key positions: all arguments except the last, which is the timeout. */
 const KEYS_BEFORE_TIME = { first: 1, last: -2, step: 1 } as const;
-/** Redis keeps its times in 63 bits. */
+/** Largest accepted timeout. Redis allows 63 bits, but a JavaScript number is exact only to 53. */
 const TIMEOUT_MS_MAX = Number.MAX_SAFE_INTEGER;
 
-/** 0 is for ever. Throws CommandError. */
+/** Parses a timeout in seconds. Zero becomes `Infinity`. Throws `CommandError`. */
 function timeoutMsOf(text: string): number {
   const seconds = numberOf(text);
   if (seconds === undefined) throw new CommandError("ERR timeout is not a float or out of range");
@@ -26,13 +26,16 @@ function timeoutMsOf(text: string): number {
   return ms === 0 ? Infinity : ms;
 }
 
-/** How a command is carried out: between MULTI and EXEC, and by itself. */
+/**
+ * The two handlers of a blocking command: `edit` inside a transaction, and `blockingCall`
+ * otherwise.
+ */
 interface Waiting {
   edit(call: Call): Edit;
   blockingCall(call: Call): BlockingCall;
 }
 
-/** A command that takes from the first of some keys that has something. */
+/** Builds the handlers of a command that pops from the first non-empty key. */
 function waiting(
   queue: "list" | "zset",
   firstOf: (words: readonly string[]) => FirstOf,
@@ -51,7 +54,10 @@ function waiting(
   return { edit, blockingCall };
 }
 
-/** BLPOP and its kin: `take` answers a key and what was taken from it. */
+/**
+ * Builds the handlers of a single-element blocking pop. `take` returns a key and the elements
+ * popped from it.
+ */
 function popping<T>(
   queue: "list" | "zset",
   take: (
@@ -85,7 +91,10 @@ function poppingSorted(isHighest: boolean) {
   );
 }
 
-/** BLMPOP and BZMPOP: as without B, after the time. */
+/**
+ * Builds the handlers of BLMPOP or BZMPOP, which take a timeout followed by the arguments of LMPOP
+ * or ZMPOP.
+ */
 function poppingMany(
   queue: "list" | "zset",
   popMany: (call: Pick<Call, "words">) => FirstOf,
@@ -93,7 +102,9 @@ function poppingMany(
   return waiting(queue, (words) => popMany({ words: words.toSpliced(1, 1) }), 1);
 }
 
-/** `ends` are the words that say where a member is taken from, and where it is put. */
+/**
+ * Builds the handlers of a blocking move. `ends` returns the source end and the destination end.
+ */
 function moving(ends: (words: readonly string[]) => readonly [string, string]): Waiting {
   const blockingCall = ({ words }: Call): BlockingCall => {
     const timeoutMs = timeoutMsOf(words.at(-1)!);

@@ -1,4 +1,5 @@
-// The common shapes of commands on structures.
+// Handler builders and argument parsers that the collection commands share: reads, writes, scans
+// and random sampling.
 
 import { REDIS_ITEMS_READ_MAX } from "../../../base/limits.ts";
 import type { Key } from "../../../store/types.ts";
@@ -20,7 +21,10 @@ export const ONE_KEY = { first: 1, last: 1, step: 1 } as const;
 export const TWO_KEYS = { first: 1, last: 2, step: 1 } as const;
 export const ALL_KEYS = { first: 1, last: -1, step: 1 } as const;
 
-/** Looks at the structure of the first key; a key without one has `none`. */
+/**
+ * Builds a handler that reads the collection under the first key. The reply is `none` if the key is
+ * absent.
+ */
 export function looking<K extends Kind>(
   kind: K,
   none: Reply | ((call: Call) => Reply),
@@ -40,7 +44,10 @@ export function looking<K extends Kind>(
   };
 }
 
-/** Changes the structure of the first key, an empty one if there is none. `change` says whether it did. */
+/**
+ * Builds a handler that modifies the collection under the first key, starting empty if the key is
+ * absent. `change` reports in `did` whether it modified anything.
+ */
 export function changing<K extends CollectionKind>(
   kind: K,
   change: (
@@ -62,10 +69,10 @@ export function changing<K extends CollectionKind>(
   };
 }
 
-/** Something that is done with the first of some keys that has members. */
+/** An operation on the first non-empty key of a list of keys. */
 export interface FirstOf {
   readonly keys: readonly Key[];
-  /** The same with some of them only. */
+  /** Returns the operation for a subset of the keys. */
   from(keys: readonly Key[]): Edit["run"];
 }
 
@@ -73,7 +80,7 @@ export function editOf({ keys, from }: FirstOf): Edit {
   return { keys, run: from(keys) };
 }
 
-/** The keys that follow their number, which stands at `at`. Throws CommandError. */
+/** Returns the keys that follow the `numkeys` argument at index `at`. Throws `CommandError`. */
 export function countedKeys(words: readonly string[], at: number): readonly Key[] {
   const count = integerOf(words[at]);
   if (count <= 0) {
@@ -83,13 +90,16 @@ export function countedKeys(words: readonly string[], at: number): readonly Key[
   return words.slice(at + 1, at + 1 + count);
 }
 
-/** The same without an error: none if the number is missing or wrong. */
+/** Returns the keys that follow the `numkeys` argument, or none if it is missing or invalid. */
 export function countedKeysIfAny(words: readonly string[], at: number): readonly Key[] {
   const count = /^\d{1,9}$/.test(words[at]) ? Number(words[at]) : 0;
   return at + count < words.length ? words.slice(at + 1, at + 1 + count) : [];
 }
 
-/** The number after the only option that there may be; undefined without it. Throws CommandError. */
+/**
+ * Parses the integer value of a command's only option. Returns undefined if it is absent. Throws
+ * `CommandError`.
+ */
 export function countOption(
   options: readonly string[],
   name: string,
@@ -101,14 +111,17 @@ export function countOption(
   return integerFrom(options[1], least, fault);
 }
 
-/** [start, end], both counted from the end if negative, as a half-open range of `length` places. */
+/**
+ * Converts inclusive indexes, counted from the end if negative, to a half-open range within
+ * `length`.
+ */
 export function placesOf(start: number, end: number, length: number): readonly [number, number] {
   const from = start < 0 ? Math.max(0, length + start) : start;
   const to = Math.min(length, (end < 0 ? length + end : end) + 1);
   return from < to ? [from, to] : [0, 0];
 }
 
-/** Members that stand at places. */
+/** A collection whose members can be accessed by index. */
 export interface Placed<T> {
   readonly size: number;
   slice(from: number, to: number): readonly T[];
@@ -123,21 +136,26 @@ function placed<T>(members: Placed<T> | Iterable<T>): Placed<T> {
 
 type Long<S> = Extract<S, { placeAfter(member: string): number }>;
 
-/** How SSCAN and its kin go through a structure. */
+/** Type-specific parts of HSCAN, SSCAN and ZSCAN. */
 interface Scanning<S, T> {
-  /** Of a short one, which is one value: one answer has all of it. */
+  /** Returns all members of an inline collection, which is scanned in one reply. */
   all(structure: S): Iterable<T>;
-  /** Of a long one: its members in an order that changes of others leave alone. */
+  /**
+   * Returns a page of a large collection, in an order that changes to other members do not affect.
+   */
   page(structure: Long<S>, from: number, to: number): readonly T[];
-  /** Those of a page that are members; absent: all. */
+  /** Filters a page down to its live members. If omitted, all are live. */
   membersOf?(structure: Long<S>, page: readonly T[]): readonly T[];
-  /** What is answered of a member; the first is its text. */
+  /** Returns the reply elements of a member. The first is the string that MATCH applies to. */
   show(member: T): readonly [text: string, ...rest: Reply[]];
 }
 
 const SCAN_COUNT = 10;
 
-/** A cursor stands for the last member that was looked at (RULES 78). */
+/**
+ * Builds the handler of a collection scan. A cursor identifies the last member examined (invariant:
+ * item-cursors).
+ */
 export function scanning<K extends Exclude<CollectionKind, "list">, T>(
   kind: K,
   { all, page, membersOf, show }: Scanning<StructureKinds[K], T>,
@@ -162,7 +180,7 @@ export function scanning<K extends Exclude<CollectionKind, "list">, T>(
       if (isLongStructure(structure)) {
         const after = cursor === "0" ? undefined : cursors.find(call.client, cursor)?.after;
         const from = after === undefined ? 0 : structure.placeAfter(after);
-        // One more, to see whether it is the last page.
+        // Read one extra member to detect the last page.
         const found = page(structure as Long<StructureKinds[K]>, from, from + count + 1);
         if (found.length > count) {
           next = cursors.keep(call.client, { partition: 0, after: show(found[count - 1])[0] });
@@ -182,8 +200,8 @@ export function scanning<K extends Exclude<CollectionKind, "list">, T>(
 }
 
 /**
- * Some members as `COMMAND KEY COUNT` asks for them: a positive count takes that many different ones, a negative one
- * that many, of which some may be the same.
+ * Draws random members: `count` distinct ones if it is positive, or `-count` with repetition if it
+ * is negative.
  */
 export function sample<T>(
   from: Placed<T> | Iterable<T>,
@@ -214,7 +232,7 @@ export function sample<T>(
   }
   spend(Math.min(count, size) * Cost.hashedMember);
   if (count >= size) return [...members.slice(0, size)];
-  // Places that were drawn stand for the ones that took theirs.
+  // Partial Fisher-Yates shuffle, with the swapped positions kept in a sparse map.
   const moved = new Map<number, number>();
   return Array.from({ length: count }, (_, i) => {
     const other = i + random.int(size - i);
@@ -224,7 +242,10 @@ export function sample<T>(
   });
 }
 
-/** SRANDMEMBER and its kin. `shown` is how members are answered; `whole` names an option that has all of them shown. */
+/**
+ * Builds the handler of SRANDMEMBER, HRANDFIELD or ZRANDMEMBER. `whole` describes the option that
+ * adds values or scores to the reply.
+ */
 export function sampling<K extends Exclude<CollectionKind, "list">, T>(
   kind: K,
   membersOf: (structure: StructureKinds[K]) => Placed<T> | Iterable<T>,
@@ -247,7 +268,7 @@ export function sampling<K extends Exclude<CollectionKind, "list">, T>(
   };
 }
 
-/** Members that one answer may repeat. */
+/** Maximum number of draws with repetition. */
 const SAMPLE_MAX = 1_000_000;
 
 type Common = Pick<Command, "group" | "keys" | "since">;
@@ -256,7 +277,7 @@ type Entry =
   & Omit<Command, keyof Common>
   & Partial<Common>;
 
-/** Commands of a family, which have some things in common. */
+/** Adds the common properties of a command family to each entry. */
 export function family(common: Common, entries: readonly Entry[]): readonly Command[] {
   return entries.map((entry) => ({ ...common, ...entry }));
 }

@@ -1,4 +1,4 @@
-// Hashes: fields with a text each.
+// Hash commands (HSET, HGET, HINCRBY, HSCAN and others).
 
 import { NOT_FLOAT, wrongArguments } from "../../errors.ts";
 import { MapReply, OK, PairsReply, type Reply } from "../../protocol/reply.ts";

@@ -1,4 +1,4 @@
-// Lists: texts in an order, taken and added at both ends.
+// List commands (LPUSH, LPOP, LRANGE, LMOVE and others). The blocking forms are in `blocking.ts`.
 
 import { REDIS_ITEMS_COMPARED_MAX } from "../../../base/limits.ts";
 import type { Key } from "../../../store/types.ts";
@@ -36,7 +36,7 @@ export function endOf(word: string): End {
 type List = StructureKinds["list"];
 
 function push(list: List, end: End, members: readonly string[]): void {
-  // In pieces: a call has a bounded number of arguments.
+  // Push in chunks, because JavaScript limits the number of arguments of a call.
   for (let at = 0; at < members.length; at += PIECE_LENGTH) {
     const piece = members.slice(at, at + PIECE_LENGTH);
     if (end === "left" && Array.isArray(list)) spend(list.length * Cost.copiedByte);
@@ -57,7 +57,7 @@ function drop(list: List, from: number, count: number): void {
   list.splice(from, count);
 }
 
-/** Where an array has members that equal a text, in [from, to). */
+/** Returns the indexes in [from, to) at which the array contains `member`. */
 function searchArray(list: readonly string[], member: string, from: number, to: number): number[] {
   spend((to - from) * Cost.step);
   const found: number[] = [];
@@ -66,8 +66,9 @@ function searchArray(list: readonly string[], member: string, from: number, to: 
 }
 
 /**
- * Places of members that equal a text, from an end on, among the `most` members there. Throws CommandError once it has
- * looked at too many for one command (RULES 77).
+ * Yields the indexes of `member` among the `most` elements nearest to one end, starting at that
+ * end. Throws `CommandError` after `REDIS_ITEMS_COMPARED_MAX` elements (invariant:
+ * bounded-collection-access).
  */
 function* search(list: List, member: string, from: End, most = Infinity): Generator<number> {
   const { length } = list;
@@ -95,7 +96,7 @@ function pushing(end: End, needsList = false): (call: Call) => Edit {
   });
 }
 
-/** Throws CommandError. */
+/** Parses a non-negative count. Throws `CommandError`. */
 function positive(text: string): number {
   return integerFrom(text, 0, "value is out of range, must be positive");
 }
@@ -130,7 +131,10 @@ export function move(from: Key, to: Key, out: End, into: End): Edit {
   };
 }
 
-/** The key and what was taken; NO_LIST if none of them has a member. */
+/**
+ * Pops from the first non-empty list. Returns its key and the elements, or `NO_LIST` if all are
+ * empty.
+ */
 export function takeFromFirst(
   structures: Structures,
   keys: readonly Key[],
@@ -147,7 +151,7 @@ export function takeFromFirst(
   return NO_LIST;
 }
 
-/** What LMPOP asks for. */
+/** Parses the arguments of LMPOP. */
 export function popMany({ words }: Pick<Call, "words">): FirstOf {
   integerFrom(words[1], 1, "numkeys should be greater than 0");
   const keys = countedKeys(words, 1);
@@ -178,7 +182,7 @@ function remove(
   const most = count === 0 ? Infinity : Math.abs(count);
   const found = search(list, member, count < 0 ? "right" : "left").take(most).toArray()
     .sort((a, b) => a - b);
-  // Neighbours go together, the last ones first.
+  // Remove runs of adjacent matches, last run first, so that the remaining indexes stay valid.
   for (let end = found.length; end > 0;) {
     let first = end - 1;
     while (first > 0 && found[first - 1] === found[first] - 1) first--;

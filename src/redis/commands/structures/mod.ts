@@ -1,4 +1,5 @@
-// Commands on hashes, lists, sets, sorted sets and streams.
+// Combines the command tables of all collection types: hashes, lists, sets, sorted sets and
+// streams.
 
 import type { Command } from "../command.ts";
 import { BLOCKING_COMMANDS } from "./blocking.ts";

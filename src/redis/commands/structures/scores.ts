@@ -1,4 +1,4 @@
-// Scores of sorted sets: how they are read and written, and the ranges that requests give.
+// Parsing and formatting of sorted-set scores, score ranges and lexicographic ranges.
 
 import { NOT_FLOAT } from "../../errors.ts";
 import { DoubleReply } from "../../protocol/reply.ts";
@@ -11,15 +11,15 @@ import { Cost, spend } from "../../budget.ts";
 const NUMBER = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 const INFINITY = /^([+-]?)inf(?:inity)?$/i;
 
-/** Undefined if the text is no number. */
+/** Parses a double. Returns undefined if the string is not one. */
 export function numberOf(text: string): number | undefined {
   spend(Cost.readMember + text.length * Cost.step);
   const digits = withoutHexadecimal(text);
   if (NUMBER.test(digits)) {
     const value = Number(digits);
-    // What a number of 64 bits can't hold is none.
+    // Reject values that underflow or overflow a double.
     const isLost = value === 0 && /^[^e]*[1-9]/i.test(digits);
-    // Minus zero is zero.
+    // Adding 0 turns -0 into 0.
     return isLost || !Number.isFinite(value) ? undefined : value + 0;
   }
   const infinite = INFINITY.exec(text);
@@ -27,7 +27,7 @@ export function numberOf(text: string): number | undefined {
   return infinite[1] === "-" ? -Infinity : Infinity;
 }
 
-/** Throws CommandError. */
+/** Parses a score. Throws `CommandError`. */
 export function scoreOf(text: string): number {
   const score = numberOf(text);
   if (score === undefined) throw new CommandError(NOT_FLOAT);
@@ -44,7 +44,7 @@ export function scoreReply(score: number): DoubleReply {
   return new DoubleReply(scoreText(score));
 }
 
-/** Ranks [from, to) of a sorted set. */
+/** Resolves a range to the ranks [from, to) of a sorted set. */
 export type Range = (set: StructureKinds["zset"]) => readonly [from: number, to: number];
 
 interface ScoreBound {
@@ -59,7 +59,7 @@ function scoreBound(text: string): ScoreBound {
   return { score, isOpen };
 }
 
-/** Members whose scores lie between two bounds. Throws CommandError. */
+/** Parses a score range. Throws `CommandError`. */
 export function scoreRange(minText: string, maxText: string): Range {
   const min = scoreBound(minText);
   const max = scoreBound(maxText);
@@ -73,7 +73,10 @@ export function scoreRange(minText: string, maxText: string): Range {
   ];
 }
 
-/** Whether members stand before what a bound lets in: of a lower one, or past an upper one. */
+/**
+ * Parses a lexicographic bound into a predicate that holds for the members before the cut: those
+ * excluded by a lower bound, or included by an upper bound.
+ */
 function textBound(text: string, isLower: boolean): (one: Scored) => boolean {
   if (text === "-") return () => false;
   if (text === "+") return () => true;
@@ -86,7 +89,10 @@ function textBound(text: string, isLower: boolean): (one: Scored) => boolean {
   return ({ member }) => member < bound || (includesEqual && member === bound);
 }
 
-/** Members of one score that lie between two texts. Throws CommandError. */
+/**
+ * Parses a lexicographic range, which assumes that all members have the same score. Throws
+ * `CommandError`.
+ */
 export function textRange(minText: string, maxText: string): Range {
   const isBeforeMin = textBound(minText, true);
   const isBeforeEnd = textBound(maxText, false);

@@ -1,4 +1,4 @@
-// Sets: texts without an order.
+// Set commands (SADD, SMEMBERS, SSCAN and others), including union, intersection and difference.
 
 import type { Key } from "../../../store/types.ts";
 import { syntaxError } from "../../errors.ts";
@@ -27,7 +27,9 @@ type Members = StructureKinds["set"];
 
 type Combine = (sets: readonly Members[]) => Set<string>;
 
-/** Charges a lookup in a short set. A long set charges its own. */
+/**
+ * Tests membership and charges the lookup in an inline set. A large set charges its own lookups.
+ */
 function contains(set: Members, member: string): boolean {
   if (set instanceof Set) spend(3 * Cost.element);
   return set.has(member);

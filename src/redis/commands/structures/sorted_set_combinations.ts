@@ -1,4 +1,5 @@
-// What is made of several sorted sets: unions, intersections, differences. Plain sets count as members of score 1.
+// Union, intersection and difference of sorted sets. A plain set is treated as a sorted set whose
+// scores are 1.
 
 import type { Key } from "../../../store/types.ts";
 import { syntaxError } from "../../errors.ts";
@@ -15,13 +16,13 @@ type Scores = ReadonlyMap<string, number>;
 type Aggregate = (a: number, b: number) => number;
 type Combine = (all: readonly Scores[], aggregate: Aggregate) => Map<string, number>;
 
-/** Infinities that cancel each other out, or have no weight, make 0, as in Redis. */
+/** Replaces NaN, from `inf - inf` or `inf * 0`, with 0, as Redis does. */
 function orZero(score: number): number {
   return Number.isNaN(score) ? 0 : score;
 }
 
 const sum: Aggregate = (a, b) => orZero(a + b);
-/** The second one may be no number. */
+/** AGGREGATE functions. The second operand may be NaN. */
 const AGGREGATES: Readonly<Record<string, Aggregate>> = {
   SUM: sum,
   MIN: (a, b) => b < a ? b : a,
@@ -41,7 +42,7 @@ const union: Combine = (all, aggregate) => {
 };
 
 const intersection: Combine = (all, aggregate) => {
-  // With infinite scores the order counts: Redis begins with the smallest.
+  // With infinite scores the order of aggregation matters, and Redis starts with the smallest set.
   const [smallest, ...others] = [...all].sort((a, b) => a.size - b.size);
   return new Map(
     [...smallest].filter(([member]) => others.every((one) => one.has(member)))
@@ -80,7 +81,7 @@ interface CombinationOptions {
   readonly withScores: boolean;
 }
 
-/** The number of keys stands at `at`. */
+/** Parses the keys and options, given the index `at` of the `numkeys` argument. */
 function wishOf(words: readonly string[], at: number, isDifference: boolean): CombinationOptions {
   const keys = countedKeys(words, at);
   let weights = keys.map(() => 1);
@@ -139,7 +140,7 @@ function storing(combine: Combine): (call: Call) => Edit {
       keys: [into, ...wish.keys],
       run: (structures) => {
         const { ranked } = made(structures, combine, wish);
-        // Minus zero, which weights can make, is shown and not kept.
+        // Weights can produce -0, which appears in replies but is stored as 0.
         const kept = ranked.map(({ member, score }) => ({ member, score: score + 0 }));
         structures.replace(into, "zset", new SortedSet(kept));
         return kept.length;

@@ -1,4 +1,5 @@
-// Ranges of sorted sets: by rank, by score, by text.
+// Sorted-set commands that read, count, store or remove a range by rank, by score or in
+// lexicographic order.
 
 import { syntaxError } from "../../errors.ts";
 import type { Reply } from "../../protocol/reply.ts";
@@ -12,7 +13,7 @@ import { scoredReply } from "./sorted_sets.ts";
 
 type By = "rank" | "score" | "text";
 
-/** What a command asks of a range. */
+/** Parsed range and options of a range command. */
 interface RangeOptions {
   readonly range: Range;
   readonly isReverse: boolean;
@@ -29,7 +30,10 @@ function rankRange(startText: string, endText: string, isReverse: boolean): Rang
   };
 }
 
-/** `fixed`: what the command's name says already, and ZRANGE's options would. */
+/**
+ * Parses a range and its options. `fixed` has the options that the command's name implies, as in
+ * ZREVRANGEBYSCORE.
+ */
 function wishOf(
   [start, end, ...options]: readonly string[],
   fixed?: { readonly by: By; readonly isReverse: boolean },

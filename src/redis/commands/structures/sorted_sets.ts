@@ -1,5 +1,5 @@
-// Sorted sets: texts with a score each. What is asked of ranges of them stands in sorted_set_ranges.ts, what is made of
-// several in sorted_set_combinations.ts.
+// Basic sorted-set commands (ZADD, ZSCORE, ZRANK, ZPOPMIN and others). Range commands are in
+// `sorted_set_ranges.ts`; union, intersection and difference are in `sorted_set_combinations.ts`.
 
 import type { Key } from "../../../store/types.ts";
 import { syntaxError, wrongArguments } from "../../errors.ts";
@@ -24,7 +24,7 @@ import {
 } from "./define.ts";
 import { scoreOf, scoreReply, scoreText } from "./scores.ts";
 
-/** Members with their scores, as commands answer them with WITHSCORES. */
+/** Builds the WITHSCORES form of a reply. */
 export function scoredReply(members: readonly Scored[]): PairsReply {
   return new PairsReply(members.map(({ member, score }) => [member, scoreReply(score)]));
 }
@@ -71,7 +71,7 @@ function addWish(words: readonly string[]): AddOptions {
   };
 }
 
-/** Whether the member may change, whatever its new score. */
+/** Returns whether NX and XX allow a write to a member whose old score is `before`. */
 function isOpen({ only }: AddOptions, before: number | undefined): boolean {
   return before === undefined ? only !== "XX" : only !== "NX";
 }
@@ -144,7 +144,10 @@ function popping(isHighest: boolean): (call: Call) => Edit {
   };
 }
 
-/** The key and what was taken; NO_LIST if none of them has a member. */
+/**
+ * Pops from the first non-empty sorted set. Returns its key and the members, or `NO_LIST` if all
+ * are empty.
+ */
 export function takeScoredFromFirst(
   structures: Structures,
   keys: readonly Key[],
@@ -161,7 +164,7 @@ export function takeScoredFromFirst(
   return NO_LIST;
 }
 
-/** What ZMPOP asks for. */
+/** Parses the arguments of ZMPOP. */
 export function popManyScored({ words }: Pick<Call, "words">): FirstOf {
   integerFrom(words[1], 1, "numkeys should be greater than 0");
   const keys = countedKeys(words, 1);

@@ -1,4 +1,5 @@
-// SORT: the members of a list or set in an order, by what they are or by what other keys hold for them.
+// SORT and SORT_RO: sorts the members of a list, set or sorted set by their own value or by values
+// stored under other keys.
 
 import { compareKeys } from "../../../store/mod.ts";
 import type { Key } from "../../../store/types.ts";
@@ -13,7 +14,7 @@ import { ONE_KEY } from "./define.ts";
 import { numberOf } from "./scores.ts";
 import { Cost, hashCost, spend } from "../../budget.ts";
 
-/** Where something stands for each member: in a string, or in a hash's field. */
+/** A parsed BY or GET pattern, which maps each member to a string key or to a hash field. */
 interface WaitingClient {
   keyOf(member: string): Key;
   readonly field: string | undefined;
@@ -21,9 +22,9 @@ interface WaitingClient {
 
 interface SortOptions {
   readonly key: Key;
-  /** What decides the order; `none`: the order stays as it is. */
+  /** Source of the sort weights; `none` keeps the existing order. */
   readonly by: WaitingClient | "member" | "none";
-  /** What is answered of each member. */
+  /** Values to return for each member. */
   readonly get: readonly (WaitingClient | "member" | "nothing")[];
   readonly offset: number;
   readonly count: number;
@@ -32,7 +33,9 @@ interface SortOptions {
   readonly into: Key | undefined;
 }
 
-/** Undefined for a pattern without `*`: it names nothing. */
+/**
+ * Parses a BY or GET pattern. Returns undefined if it has no `*`, because it then refers to no key.
+ */
 function placeOf(pattern: string): WaitingClient | undefined {
   const star = pattern.indexOf("*");
   if (star < 0) return undefined;
@@ -45,7 +48,7 @@ function placeOf(pattern: string): WaitingClient | undefined {
   };
 }
 
-/** Throws CommandError. */
+/** Parses the options of SORT. Throws `CommandError`. */
 function wishOf(words: readonly string[], mayStore: boolean): SortOptions {
   let by: SortOptions["by"] = "member";
   const get: SortOptions["get"][number][] = [];
@@ -75,7 +78,9 @@ function wishOf(words: readonly string[], mayStore: boolean): SortOptions {
   return { key: words[1], by, get, offset, count, isReverse, isText, into };
 }
 
-/** In their order, if they have one. Throws CommandError. */
+/**
+ * Returns the members under a key in their natural order. Throws `CommandError` for other types.
+ */
 function membersOf(structures: Structures, key: Key): { members: string[]; isSet: boolean } {
   const held = structures.heldBy(key);
   switch (held) {
@@ -106,13 +111,13 @@ function lookUp(
   return structures.heldBy(key) === "hash" ? structures.find(key, "hash")?.get(field) : undefined;
 }
 
-/** The members in the order that is asked for. Throws CommandError. */
+/** Sorts the members as the options specify. Throws `CommandError` if a weight is not a number. */
 function ordered(structures: Structures, members: readonly string[], wish: SortOptions): string[] {
   const { by, isText, isReverse } = wish;
   if (by === "none") return isReverse ? members.toReversed() : [...members];
   const weighed = members.map((member) => {
     const text = by === "member" ? member : lookUp(structures, by, member);
-    // Redis reads a number up to a zero byte.
+    // Redis parses a number only up to the first NUL byte.
     const digits = text?.split("\0", 1)[0];
     const number = isText || !digits ? 0 : numberOf(digits.trimStart());
     if (number === undefined) {
@@ -136,7 +141,7 @@ function ordered(structures: Structures, members: readonly string[], wish: SortO
   return weighed.map(({ member }) => member);
 }
 
-/** All keys beside the sorted one that have to be looked at. */
+/** Yields the keys that the BY and GET patterns refer to. */
 function* neededKeys({ by, get }: SortOptions, members: readonly string[]): Generator<Key> {
   for (const place of [by, ...get]) {
     if (typeof place === "string") continue;
@@ -156,7 +161,7 @@ function sort({ client, words, database = 0 }: Call, mayStore: boolean): Edit {
     keys: into === undefined ? [key] : [key, into],
     run: (structures): Reply => {
       const { members, isSet } = membersOf(structures, key);
-      // A set has no order of its own that replicas, or the next command, could agree on.
+      // A set has no natural order, so sort it to make the result deterministic.
       const wish: SortOptions = given.by === "none" && isSet
         ? { ...given, by: "member", isText: true }
         : given;
@@ -188,7 +193,10 @@ function sort({ client, words, database = 0 }: Call, mayStore: boolean): Edit {
 /** The number of arguments of the options that have any. */
 const ARGUMENT_COUNTS: Readonly<Record<string, number>> = { BY: 1, GET: 1, LIMIT: 2, STORE: 1 };
 
-/** Returns the source and the key after the last STORE. A pattern may read "store" too. */
+/**
+ * Returns the source key and the key after the last STORE. Option values are skipped, since a
+ * pattern may be "store".
+ */
 function keysOf(words: readonly string[]): readonly Key[] {
   let into: Key | undefined;
   for (let at = 2; at < words.length - 1; at++) {

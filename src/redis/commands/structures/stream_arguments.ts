@@ -1,4 +1,5 @@
-// What commands on streams have in common: ids as clients write them, entries as they are answered.
+// Helpers that the stream commands share: ID and range parsing, entry replies, and stream and group
+// lookup.
 
 import type { Key } from "../../../store/types.ts";
 import type { Reply } from "../../protocol/reply.ts";
@@ -17,19 +18,21 @@ import {
 import { type Call, CommandError, type Edit } from "../command.ts";
 import { Cost, spend } from "../../budget.ts";
 
-/** Throws CommandError. */
+/** Parses a stream ID; `sequence` is the default sequence number. Throws `CommandError`. */
 export function idOf(text: string, sequence?: string): StreamId {
   const id = streamIdOf(text, sequence);
   if (id !== undefined) return id;
   throw new CommandError("ERR Invalid stream ID specified as stream command argument");
 }
 
-/** The same; `-` is the smallest id, `+` the greatest. */
+/** Parses a stream ID, where `-` is the smallest ID and `+` the greatest. */
 export function idOrEndOf(text: string, sequence?: string): StreamId {
   return text === "-" ? ZERO_ID : text === "+" ? GREATEST_ID : idOf(text, sequence);
 }
 
-/** The first id of a range; `(` leaves out the one that is named. Throws CommandError. */
+/**
+ * Returns the first ID of a range. The prefix `(` makes the bound exclusive. Throws `CommandError`.
+ */
 export function rangeStart(text: string): StreamId {
   const excludes = text.length > 1 && text.startsWith("(");
   const id = excludes ? idAfter(idOf(text.slice(1))) : idOrEndOf(text);
@@ -37,7 +40,7 @@ export function rangeStart(text: string): StreamId {
   return id;
 }
 
-/** The last id of a range, as {@linkcode rangeStart}. */
+/** Returns the last ID of a range. See {@linkcode rangeStart}. */
 export function rangeEnd(text: string): StreamId {
   const excludes = text.length > 1 && text.startsWith("(");
   const id = excludes
@@ -54,7 +57,7 @@ export function entryReply({ id, fields, values }: Entry): Reply {
   return [id, pairs];
 }
 
-/** An error of a subcommand with too many words, or unknown ones. */
+/** Builds the error for a subcommand with surplus or unknown arguments. */
 export function subcommandError(name: string): CommandError {
   const [container, own] = name.split("|");
   return new CommandError(
@@ -62,14 +65,17 @@ export function subcommandError(name: string): CommandError {
   );
 }
 
-/** What a command does to a stream that exists. */
+/** Result of a command on an existing stream. */
 export interface Change {
   readonly reply: Reply;
-  /** Whether there is anything to be written. */
+  /** Whether the stream was modified. */
   readonly did: boolean;
 }
 
-/** Changes the stream of the first key; without one the answer is `none`. */
+/**
+ * Builds a handler that modifies the stream under the first key. The reply is `none` if the key is
+ * absent.
+ */
 export function changingStream(
   none: Reply | ((call: Call) => Reply),
   change: (stream: Stream, call: Call, timeMs: number) => Change,
@@ -89,7 +95,7 @@ export function changingStream(
   };
 }
 
-/** A group with its stream. Throws CommandError if there is none. */
+/** Returns a consumer group and its stream. Throws NOGROUP if either is missing. */
 export function groupIn(
   structures: Structures,
   key: Key,

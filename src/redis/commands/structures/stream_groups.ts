@@ -1,4 +1,4 @@
-// XGROUP and XACK: groups of consumers that share a stream's entries.
+// XGROUP, which manages the consumer groups of a stream, and XACK.
 
 import { OK } from "../../protocol/reply.ts";
 import type { Structures } from "../../structures/structures.ts";
@@ -18,11 +18,11 @@ import {
 
 interface Options {
   readonly makesStream: boolean;
-  /** Undefined: not known. */
+  /** Value of ENTRIESREAD; undefined if unknown. */
   readonly read: number | undefined;
 }
 
-/** Throws CommandError. */
+/** Parses the MKSTREAM and ENTRIESREAD options. Throws `CommandError`. */
 function optionsOf({ words }: Call): Options {
   let makesStream = false;
   let read = -1;
@@ -39,7 +39,7 @@ function optionsOf({ words }: Call): Options {
   return { makesStream, read: read < 0 ? undefined : read };
 }
 
-/** Throws CommandError if there is no stream. */
+/** Returns the stream under a key. Throws `CommandError` if there is none. */
 function streamIn(structures: Structures, key: string): Stream {
   const stream = structures.find(key, "stream");
   if (stream !== undefined) return stream;
@@ -49,7 +49,7 @@ function streamIn(structures: Structures, key: string): Stream {
   );
 }
 
-/** Changes a group that exists. */
+/** Builds a handler that modifies an existing consumer group. */
 function changingGroup(
   change: (
     group: ConsumerGroup,

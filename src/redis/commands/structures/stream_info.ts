@@ -1,4 +1,4 @@
-// XINFO: what a stream knows of itself, its groups and their consumers.
+// XINFO subcommands, which describe a stream, its consumer groups and their consumers.
 
 import { MapReply, type Reply } from "../../protocol/reply.ts";
 import type { Stream } from "../../structures/stream.ts";
@@ -11,14 +11,14 @@ import { entryReply, subcommandError } from "./stream_arguments.ts";
 
 type Pairs = readonly (readonly [string, Reply])[];
 
-/** In the order of their names' bytes. */
+/** Returns the consumer groups, sorted bytewise by name. */
 function groupsOf({ groups }: Stream): [string, ConsumerGroup][] {
   return [...groups].sort(([a], [b]) => a < b ? -1 : 1);
 }
 
 function sharedPairs(stream: Stream, pieceLength: number): Pairs {
   const { entries, last, deleted, added } = stream;
-  // Redis keeps entries in a tree. Programs show its size, and don't go by it.
+  // Pontoon has no radix tree, so report a plausible size for tools that display it.
   const pieces = Math.ceil(entries.length / pieceLength);
   return [
     ["length", entries.length],
@@ -70,7 +70,7 @@ function fullGroupReply(
   ]);
 }
 
-/** Throws CommandError if there is no such key. */
+/** Throws the error for a missing key. */
 function missing(): never {
   throw new CommandError("ERR no such key");
 }

@@ -1,4 +1,4 @@
-// The options of XADD and XTRIM: which entries go, and the id of a new one.
+// Option parser for XADD and XTRIM: the trimming strategy and the ID of a new entry.
 
 import { syntaxError } from "../../errors.ts";
 import type { Stream, Trimming } from "../../structures/stream.ts";
@@ -7,23 +7,26 @@ import { integerOf } from "../arguments.ts";
 import { type Call, CommandError } from "../command.ts";
 import { idOf } from "./stream_arguments.ts";
 
-/** Pieces and entries that go at most where no LIMIT says how many. */
+/**
+ * Default LIMIT of approximate trimming: this many radix-tree nodes, and at most `TRIMMED_MAX`
+ * entries.
+ */
 const PIECES_MAX = 100;
 const TRIMMED_MAX = 1_000_000;
 
-/** What an entry's id is to be: whole, with these milliseconds, or `*`. */
+/** Requested ID of a new entry: explicit, `ms-*` or `*`. */
 type NewId = StreamId | { readonly milliseconds: string } | "*";
 
 export interface StreamOptions {
   readonly trimming?: Trimming;
-  /** Whether nothing is added where there is no stream. */
+  /** Whether NOMKSTREAM was given, so that a missing stream is not created. */
   readonly needsStream: boolean;
   readonly newId: NewId;
-  /** Where the words after the id begin. */
+  /** Index of the first argument after the ID. */
   readonly end: number;
 }
 
-/** Throws CommandError. */
+/** Parses the ID argument of XADD. Throws `CommandError`. */
 function newIdOf(text: string): NewId {
   if (text === "*") return text;
   return text.endsWith("-*")
@@ -31,7 +34,7 @@ function newIdOf(text: string): NewId {
     : idOf(text);
 }
 
-/** The id that a new entry gets. Throws CommandError if it would not be the greatest. */
+/** Returns the ID for a new entry. Throws `CommandError` unless it exceeds the stream's last ID. */
 export function nextId(stream: Stream, newId: NewId, timeMs: number): StreamId {
   const wanted = newId === "*"
     ? stream.idAt(timeMs)
@@ -44,7 +47,7 @@ export function nextId(stream: Stream, newId: NewId, timeMs: number): StreamId {
   );
 }
 
-/** `isAdding`: an id follows the options. Throws CommandError. */
+/** Parses the options, followed by an ID if `isAdding` is set. Throws `CommandError`. */
 export function optionsOf({ words, door }: Call, isAdding: boolean): StreamOptions {
   let needsStream = false;
   let keeps: number | StreamId | undefined;

@@ -1,5 +1,5 @@
-// XPENDING, XCLAIM and XAUTOCLAIM: entries that a consumer has got and not acknowledged, and how another consumer takes
-// them over.
+// XPENDING, XCLAIM and XAUTOCLAIM, which inspect and reassign the entries that were delivered to a
+// consumer but not acknowledged.
 
 import { syntaxError } from "../../errors.ts";
 import { NO_LIST, type Reply } from "../../protocol/reply.ts";
@@ -86,14 +86,14 @@ function pending({ words }: Call): Edit {
 interface Claim {
   readonly ids: readonly StreamId[];
   readonly deliveredMs: number;
-  /** Undefined: one more than before. */
+  /** Value of RETRYCOUNT. If undefined, the delivery count is incremented, except with JUSTID. */
   readonly deliveries: number | undefined;
   readonly isForced: boolean;
   readonly wantsIds: boolean;
   readonly last: StreamId;
 }
 
-/** Throws CommandError. */
+/** Parses the IDs and options of XCLAIM. Throws `CommandError`. */
 function claimOf(words: readonly string[], timeMs: number): Claim {
   const firstOption = words.findIndex((text, i) => i >= 5 && streamIdOf(text) === undefined);
   const end = firstOption < 0 ? words.length : firstOption;
@@ -120,7 +120,7 @@ function claimOf(words: readonly string[], timeMs: number): Claim {
   }
   return {
     ids: words.slice(5, end).map((text) => idOf(text)),
-    // A time that can't be counts as now: clients' clocks may be ahead.
+    // A negative or future time becomes the current time, because the client's clock may be ahead.
     deliveredMs: deliveredMs < 0 || deliveredMs > timeMs ? timeMs : deliveredMs,
     deliveries: deliveries < 0 ? undefined : deliveries,
     isForced,
@@ -133,7 +133,7 @@ function unknownOption(text: string): CommandError {
   return new CommandError(`ERR Unrecognized XCLAIM option '${text}'`);
 }
 
-/** Gives a pending entry to a consumer. Returns the answer for it. */
+/** Assigns a pending entry to a consumer and returns its reply element. */
 function handOver(
   { stream, group }: { readonly stream: Stream; readonly group: ConsumerGroup },
   pending: Pending,
@@ -178,7 +178,7 @@ function claim({ words }: Call): Edit {
   };
 }
 
-/** Entries that are looked at for each one that may be claimed. */
+/** Number of pending entries that XAUTOCLAIM examines per unit of COUNT. */
 const LOOKED_AT_FACTOR = 10;
 const CLAIMED_MAX = Number(INT64_MAX / 16n);
 

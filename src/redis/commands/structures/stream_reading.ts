@@ -1,5 +1,5 @@
-// XREAD and XREADGROUP: entries of several streams after some id, and the wait for new ones. Clients that read by themselves
-// all get the same; the consumers of a group share what comes (stream_sharing.ts).
+// XREAD and XREADGROUP, including their blocking forms. Every XREAD client sees every entry, while
+// the consumers of a group divide the entries among themselves (see `stream_sharing.ts`).
 
 import type { Key } from "../../../store/types.ts";
 import type { BlockingCall } from "../../blocking/blocking_call.ts";
@@ -11,10 +11,10 @@ import { entryReply, idOf } from "./stream_arguments.ts";
 import { readForGroup } from "./stream_sharing.ts";
 import { streamKeysOf, type StreamReadOptions, waits, wishOf } from "./stream_wish.ts";
 
-/** Of each stream by its place: after which id the client reads. */
+/** The ID after which each stream is read, by its index in the request. */
 type Starts = Map<number, StreamId>;
 
-/** The id after which a stream is read. Throws CommandError. */
+/** Resolves the ID after which a stream is read. Throws `CommandError`. */
 function startOf(stream: Stream | undefined, after: string): StreamId {
   if (after === "$") return stream?.last ?? ZERO_ID;
   if (after !== ">") return idOf(after);
@@ -23,7 +23,10 @@ function startOf(stream: Stream | undefined, after: string): StreamId {
   );
 }
 
-/** Reads some of the streams. Where it starts in each is noted, so that `$` means the same when it tries again. */
+/**
+ * Reads the streams in `keys`. Records the start IDs in `starts`, so that `$` keeps its meaning on
+ * a retry.
+ */
 function read(wish: StreamReadOptions, keys: ReadonlySet<Key>, starts: Starts): Edit["run"] {
   const known = new Map(starts);
   return (structures) => {
@@ -62,7 +65,7 @@ function blockingCall({ words }: Call): BlockingCall {
     ignoresOtherTypes: consumer === undefined,
     queue: consumer && `group ${consumer.groupName}`,
     needsKeys: consumer !== undefined,
-    // Where it starts is not where `$` is by then.
+    // Substitute the resolved start IDs, because `$` would refer to a later ID on a retry.
     words: () => words.map((word, i) => starts.get(i + wish.streams.length - words.length) ?? word),
     edit: (keys) => {
       const own = new Set(keys);
@@ -76,7 +79,7 @@ function blockingCall({ words }: Call): BlockingCall {
   };
 }
 
-/** With BLOCK the command waits. */
+/** Adds the blocking variant, which is used if the request has the BLOCK option. */
 function withVariant(command: Command & { readonly edit: (call: Call) => Edit }): Command {
   const waiting = { ...command, blockingCall };
   return {

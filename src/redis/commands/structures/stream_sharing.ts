@@ -1,4 +1,5 @@
-// What XREADGROUP does with streams: the consumers of a group share what comes, and each sees its own again.
+// Delivery logic of XREADGROUP. Each new entry goes to one consumer of the group, and a consumer
+// can re-read its own pending entries.
 
 import type { Key } from "../../../store/types.ts";
 import { KeyedReply, NO_LIST, type Reply } from "../../protocol/reply.ts";
@@ -16,7 +17,10 @@ interface Shared {
   readonly group: ConsumerGroup;
 }
 
-/** Throws CommandError. */
+/**
+ * Returns a stream and its group. Throws `CommandError`, with a different text if the client was
+ * blocked.
+ */
 function sharedIn(structures: Structures, key: Key, groupName: string, hasWaited: boolean): Shared {
   if (!hasWaited) return groupIn(structures, key, groupName, " in XREADGROUP with GROUP option");
   if (structures.heldBy(key) !== "stream") {
@@ -30,7 +34,7 @@ function sharedIn(structures: Structures, key: Key, groupName: string, hasWaited
   );
 }
 
-/** Entries that no consumer of the group has got. */
+/** Delivers entries that no consumer of the group has received yet. */
 function takeNew(
   { stream, group }: Shared,
   wish: StreamReadOptions,
@@ -46,7 +50,7 @@ function takeNew(
   return entries.map(entryReply);
 }
 
-/** Entries that the consumer has got before and not acknowledged. */
+/** Redelivers the consumer's pending entries. */
 function takeAgain(
   { stream, group }: Shared,
   after: StreamId,
@@ -63,7 +67,7 @@ function takeAgain(
     });
 }
 
-/** Throws CommandError. */
+/** Validates the ID argument of XREADGROUP. Throws `CommandError`. */
 function checkGroupStart(after: string): void {
   if (after === "$") {
     throw new CommandError(
@@ -75,7 +79,10 @@ function checkGroupStart(after: string): void {
   if (after !== ">") idOf(after);
 }
 
-/** `hasWaited`: the client has waited for these streams, and their groups were there then. */
+/**
+ * Builds one XREADGROUP attempt. `hasWaited` means that the client has blocked on these streams, so
+ * their groups existed earlier.
+ */
 export function readForGroup(
   wish: StreamReadOptions,
   { groupName, name }: Consumer,
@@ -91,7 +98,8 @@ export function readForGroup(
     const replies: [Key, Reply][] = [];
     let deliveriesLeft = REDIS_DELIVERIES_MAX;
     for (const { key, after, shared } of found) {
-      // Every stream gets at least one entry: an empty list would say that it has none.
+      // Allow at least one entry per stream, because an empty list would mean that the stream has
+      // none.
       const own = { ...wish, countMax: Math.min(wish.countMax, Math.max(1, deliveriesLeft)) };
       const entries = after === ">"
         ? takeNew(shared, own, name, timeMs)

@@ -1,15 +1,15 @@
-// Reads the words of XREAD and XREADGROUP: streams with the ids to begin after, the group and its consumer, how many
-// entries, how long to wait.
+// Argument parser for XREAD and XREADGROUP: the streams and their start IDs, the consumer group,
+// COUNT and BLOCK.
 
 import type { Key } from "../../../store/types.ts";
 import { syntaxError } from "../../errors.ts";
 import { integerFrom, integerOf } from "../arguments.ts";
 import { CommandError } from "../command.ts";
 
-/** Options before STREAMS, and how many words follow each. */
+/** Options that may precede STREAMS, with the number of arguments that each takes. */
 const OPTIONS: Readonly<Record<string, number>> = { BLOCK: 1, COUNT: 1, GROUP: 2, NOACK: 0 };
 
-/** Where an option stands, STREAMS among them; undefined if it is not there. */
+/** Returns the index of an option or of STREAMS, or undefined if the request lacks it. */
 function placeOfOption(words: readonly string[], name: string): number | undefined {
   for (let at = 1; at < words.length; at++) {
     const option = words[at].toUpperCase();
@@ -27,24 +27,24 @@ export interface Consumer {
 
 export interface StreamReadOptions {
   readonly streams: readonly { readonly key: Key; readonly after: string }[];
-  /** Of each stream. */
+  /** Maximum number of entries per stream. */
   readonly countMax: number;
-  /** Undefined: it does not wait. */
+  /** BLOCK timeout; undefined if the command does not block. */
   readonly timeoutMs: number | undefined;
-  /** Absent with XREAD. */
+  /** Group and consumer; undefined for XREAD. */
   readonly consumer: Consumer | undefined;
-  /** Whether the entries wait for an XACK. */
+  /** Whether delivered entries stay pending until XACK. NOACK makes it false. */
   readonly staysPending: boolean;
 }
 
-/** `Infinity`: for ever. Throws CommandError. */
+/** Parses a BLOCK timeout. Zero becomes `Infinity`. Throws `CommandError`. */
 function timeoutMsOf(text: string): number {
   const ms = integerFrom(text, -Infinity, "timeout is not an integer or out of range");
   if (ms < 0) throw new CommandError("ERR timeout is negative");
   return ms === 0 ? Infinity : ms;
 }
 
-/** Throws CommandError. */
+/** Parses an XREAD or XREADGROUP request. Throws `CommandError`. */
 export function wishOf(words: readonly string[]): StreamReadOptions {
   const isForGroup = words[0] === "xreadgroup";
   const onlyForGroup = (option: string) => {
@@ -93,7 +93,7 @@ export function wishOf(words: readonly string[]): StreamReadOptions {
   };
 }
 
-/** Whether the command waits where it finds nothing. */
+/** Returns whether the request has the BLOCK option. */
 export function waits(words: readonly string[]): boolean {
   return placeOfOption(words, "BLOCK") !== undefined;
 }

@@ -1,5 +1,5 @@
-// Streams: entries that are added at the end, each with an id of its own. How they are read stands in stream_reading.ts,
-// what groups of consumers need in stream_groups.ts and stream_pending.ts.
+// Basic stream commands: XADD, XLEN, XRANGE, XREVRANGE, XDEL, XTRIM and XSETID. XREAD is in
+// `stream_reading.ts`; consumer groups are in `stream_groups.ts` and `stream_pending.ts`.
 
 import { syntaxError, wrongArguments } from "../../errors.ts";
 import { NO_LIST, OK } from "../../protocol/reply.ts";

@@ -14,7 +14,7 @@ import { ErrorReply } from "./protocol/reply.ts";
 const DEFAULT_USER = "default";
 
 const REDUCED = new ErrorReply(
-  "NOPERM the token of this connection was reduced; nothing was taken",
+  "NOPERM this connection's token has lost permissions; no element was consumed",
 );
 
 type Server = Pick<Door, "access" | "channels" | "tracking">;

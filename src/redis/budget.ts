@@ -48,7 +48,7 @@ export function hashCost(text: string): number {
 }
 
 export const REPLY_TOO_LARGE = new ErrorReply(
-  `ERR the reply would exceed the limit of ${REDIS_REPLY_SIZE_BYTES_MAX} bytes; ask for less at a time`,
+  `ERR the reply would exceed the limit of ${REDIS_REPLY_SIZE_BYTES_MAX} bytes; request less at a time`,
 );
 const TOO_MUCH_WORK = new ErrorReply(
   `ERR the request would exceed the CPU limit of ${REDIS_WORK_UNITS_MAX} work units; split it into smaller ones`,

@@ -191,7 +191,7 @@ export class Door {
     const client = new ClientConnection(this, connection, { id, local, isStrict });
     this.#connections.set(id, client);
     client.run().catch((error) => {
-      this.#options.log.log("error", "a Redis connection failed", { error: String(error) });
+      this.#options.log.log("error", "Redis connection failed", { error: String(error) });
     }).finally(() => {
       connection.close();
       this.channels.leave(client.client);
@@ -273,7 +273,7 @@ export class Door {
 
   /** Logs a message from a Lua script. */
   tell(level: LogLevel, text: string): void {
-    this.#options.log.log(level, "a Redis script says", { text });
+    this.#options.log.log(level, "Redis script log message", { text });
   }
 
   /** Returns the client's access scope, or undefined if the node requires no authentication. */

@@ -16,13 +16,13 @@ export const NOT_FLOAT = "ERR value is not a valid float";
 export const WRONG_TYPE = "WRONGTYPE Operation against a key holding the wrong kind of value";
 export const CROSS_SLOT = "CROSSSLOT Keys in request don't hash to the same slot";
 export const CROSS_PARTITION =
-  `${CROSS_SLOT}. At the port for clusters' clients keys that are used together need the same {tag}; ` +
-  "the port for all others takes any";
+  `${CROSS_SLOT}. On the cluster port, keys that are used together need the same {tag}; ` +
+  "the standalone port accepts any keys";
 export const NO_AUTH = "NOAUTH Authentication required.";
 export const WRONG_PASS = "WRONGPASS invalid username-password pair or user is disabled.";
 /** Error for a large collection on a node that has no replica of its partition. */
 export const TOO_LONG_HERE =
-  "ERR this value is long, and this node holds no replica of it: ask one that does";
+  "ERR Cannot access a large collection: this node has no replica of it; connect to a node that has one";
 const TOO_LONG = "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
 
 export function syntaxError(): CommandError {
@@ -51,7 +51,7 @@ export const OPERATION_ERRORS: Readonly<Record<OperationError, ErrorReply>> = {
  */
 export function failureReply({ code, outcome, detail }: Failure): ErrorReply {
   if (outcome === "unknown") {
-    return new ErrorReply(`UNKNOWN The command may or may not have been carried out: ${detail}`);
+    return new ErrorReply(`UNKNOWN The command may or may not have been applied: ${detail}`);
   }
   switch (code) {
     case "no-leader":
@@ -59,7 +59,7 @@ export function failureReply({ code, outcome, detail }: Failure): ErrorReply {
     case "forbidden":
       return new ErrorReply(`NOPERM ${latin1FromBytes(utf8Bytes(detail))}`);
     case "disk-full":
-      return new ErrorReply(`MISCONF Writes are refused: ${detail}`);
+      return new ErrorReply(`MISCONF Writes are rejected: ${detail}`);
     case "memory-full":
       return new ErrorReply("OOM command not allowed when used memory > 'maxmemory'.");
     case "busy":

@@ -32,7 +32,7 @@ export async function openDoor(options: DoorOptions, ports: Ports): Promise<Open
     try {
       return await door.listen(address, isStrict);
     } catch (cause) {
-      options.log.log("warn", "the port for clients of Redis stays shut", {
+      options.log.log("warn", "cannot open Redis port", {
         address,
         reason: cause instanceof Error ? cause.message : String(cause),
       });

@@ -84,7 +84,7 @@ export class OpenPortion implements Portion {
 
 /** Returns the key by which an operation is routed. */
 export function keyOf(operation: TxnOperation): Key {
-  assert("key" in operation, "a command's operations name a key each");
+  assert("key" in operation, "every operation of a Redis command has a key");
   return operation.key;
 }
 

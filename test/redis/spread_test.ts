@@ -169,7 +169,7 @@ for (const [place, prefixes, isLeader] of PLACES) {
     assertEquals(await execute(keys(4000).map((key) => ["SET", key, 1])), Array(4000).fill("OK"));
     assertEquals(await execute([["EXISTS", ...keys(20_000)], ["DEL", "k0"]]), [4000, 1]);
     const refusal =
-      "ERR a command or transaction may look at 20000 keys and change 4000; nothing was done";
+      "ERR a command or transaction may read at most 20000 keys and write at most 4000; nothing was done";
     assertEquals(await execute(keys(4001).map((key) => ["SET", key, 2])), refusal);
     assertEquals(await execute([["EXISTS", ...keys(20_001)], ["DEL", "k2"]]), refusal);
     // As BullMQ does, the script finds its keys in a collection.

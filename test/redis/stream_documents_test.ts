@@ -143,7 +143,8 @@ Deno.test("a malformed stream document is rejected and left unchanged", async ()
     ]
   ) {
     await write(wrong);
-    const error = "ERR the value has the type of a stream, but not its form: another door wrote it";
+    const error =
+      "ERR Cannot decode the stream: it was written through another API and is not in the form of a stream";
     assertEquals(await replies(client, "XLEN s", "XADD s * a b"), [error, error]);
     assertEquals(JSON.parse(plainValue(wholeValue(test.node.store.get("s")!.value))), wrong);
   }

@@ -124,7 +124,7 @@ Deno.test("before large collections are enabled, an oversized write fails withou
   const shown = replies.map((reply) => reply instanceof ServerError ? reply.message : reply);
   assertEquals(shown, [
     1,
-    "ERR the value would be longer than this cluster allows; nothing was done",
+    "ERR the value would exceed the cluster's size limit; nothing was done",
     2,
     1,
   ]);

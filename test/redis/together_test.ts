@@ -95,7 +95,7 @@ Deno.test("a transaction or script may read and write thousands of keys", async 
   const [refused] = shown((await client.pipeline([["MULTI"], ...tooMany, ["EXEC"]])).slice(-1));
   assertEquals(
     refused,
-    "ERR a command or transaction may look at 20000 keys and change 4000; nothing was done",
+    "ERR a command or transaction may read at most 20000 keys and write at most 4000; nothing was done",
   );
   assertEquals(await client.call("DBSIZE"), 0);
 });

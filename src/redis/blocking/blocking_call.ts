@@ -15,7 +15,7 @@ const WAIT_MS_MAX = 2 ** 31 - 1;
 
 /** Reply to a blocked command when the node shuts down. */
 export const UNBLOCKED = new ErrorReply(
-  "UNBLOCKED this node stops; nothing was taken: ask another one",
+  "UNBLOCKED this node is shutting down; no element was consumed, retry on another node",
 );
 
 const TOO_MANY_KEYS = new ErrorReply(

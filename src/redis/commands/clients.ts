@@ -230,7 +230,7 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     name: "client|id",
     arity: 2,
     since: "5.0.0",
-    summary: "The connection's number.",
+    summary: "Returns the connection's ID.",
     answer: ({ client }) => client.id,
   },
   {
@@ -238,7 +238,7 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     name: "client|getname",
     arity: 2,
     since: "2.6.9",
-    summary: "The connection's name.",
+    summary: "Returns the connection's name.",
     answer: ({ client }) => client.name === "" ? null : client.name,
   },
   {
@@ -246,7 +246,7 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     name: "client|setname",
     arity: 3,
     since: "2.6.9",
-    summary: "Names the connection.",
+    summary: "Sets the connection's name.",
     answer: ({ client, words }) => {
       client.name = checkedName(words[1]);
       return OK;
@@ -257,7 +257,7 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     name: "client|setinfo",
     arity: 4,
     since: "7.2.0",
-    summary: "Tells which library speaks.",
+    summary: "Sets the name or version of the client library.",
     answer: setInfo,
   },
   {
@@ -265,7 +265,7 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     name: "client|info",
     arity: 2,
     since: "6.2.0",
-    summary: "What is known of this connection.",
+    summary: "Returns information about this connection.",
     answer: ({ client, door }) => new TextReply(`${describe(client, door.clock.monotonicMs())}\n`),
   },
   {
@@ -273,7 +273,7 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     name: "client|list",
     arity: -2,
     flags: ["admin", ...BASE.flags],
-    summary: "What is known of this node's connections.",
+    summary: "Lists the connections to this node.",
     answer: list,
   },
   {
@@ -281,7 +281,7 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     name: "client|kill",
     arity: -3,
     flags: ["admin", ...BASE.flags],
-    summary: "Ends connections.",
+    summary: "Closes connections.",
     steps: kill,
   },
   {
@@ -290,7 +290,7 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     arity: -3,
     flags: ["admin", ...BASE.flags],
     since: "5.0.0",
-    summary: "Ends the wait of another connection.",
+    summary: "Unblocks a connection that is in a blocking command.",
     steps: unblock,
   },
   {
@@ -299,7 +299,7 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     arity: 3,
     flags: ["no_multi", ...BASE.flags],
     since: "3.2.0",
-    summary: "Whether commands are answered.",
+    summary: "Turns replies on or off, or skips the next reply.",
     steps: silence,
   },
   {
@@ -307,7 +307,7 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     name: "client|no-evict",
     arity: 3,
     since: "7.0.0",
-    summary: "No connection is ended to save memory.",
+    summary: "Has no effect; accepted for compatibility.",
     answer: ({ words }) => {
       if (!/^(?:on|off)$/i.test(words[1])) throw syntaxError();
       return OK;

@@ -127,7 +127,7 @@ export const COMMON_TEXT_COMMANDS: readonly Command[] = [{
   flags: ["readonly"],
   group: "string",
   since: "7.0.0",
-  summary: "What two strings have in common.",
+  summary: "Returns the longest common subsequence of two strings.",
   keys: { first: 1, last: 2, step: 1 },
   work: lcs,
 }];

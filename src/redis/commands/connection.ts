@@ -129,7 +129,7 @@ export const CONNECTION_COMMANDS: readonly Command[] = [
     name: "ping",
     arity: -1,
     flags: ["fast"],
-    summary: "PONG, or what was sent with it.",
+    summary: "Returns PONG, or the given message.",
     answer: ({ client, words }) => {
       if (words.length > 2) throw wrongArguments("ping");
       // A subscribed RESP2 client expects the reply in the shape of a Pub/Sub message.
@@ -142,7 +142,7 @@ export const CONNECTION_COMMANDS: readonly Command[] = [
     name: "echo",
     arity: 2,
     flags: ["fast"],
-    summary: "What was sent with it.",
+    summary: "Returns the given message.",
     answer: ({ words }) => words[1],
   },
   {
@@ -150,7 +150,7 @@ export const CONNECTION_COMMANDS: readonly Command[] = [
     name: "auth",
     arity: -2,
     flags: [...ALWAYS, "no_auth"],
-    summary: "Shows a token.",
+    summary: "Authenticates the connection with a bearer token.",
     // Commands before it in a pipeline must finish with the rights that admitted them.
     steps: auth,
   },
@@ -160,7 +160,7 @@ export const CONNECTION_COMMANDS: readonly Command[] = [
     arity: -1,
     flags: [...ALWAYS, "no_auth"],
     since: "6.0.0",
-    summary: "Chooses the version of the protocol; may show a token and name the connection.",
+    summary: "Selects the protocol version, and optionally authenticates and names the connection.",
     steps: hello,
   },
   {
@@ -169,7 +169,7 @@ export const CONNECTION_COMMANDS: readonly Command[] = [
     arity: -1,
     flags: [...ALWAYS, "no_auth"],
     immediate: true,
-    summary: "Ends the connection.",
+    summary: "Closes the connection.",
     steps: ({ client }) => quit(client),
   },
   {
@@ -179,7 +179,7 @@ export const CONNECTION_COMMANDS: readonly Command[] = [
     flags: [...ALWAYS, "no_auth"],
     immediate: true,
     since: "6.2.0",
-    summary: "Makes the connection as if it were new.",
+    summary: "Resets the connection to its initial state.",
     steps: ({ client, door }) => {
       client.reset();
       door.channels.leave(client);
@@ -192,7 +192,7 @@ export const CONNECTION_COMMANDS: readonly Command[] = [
     name: "select",
     arity: 2,
     flags: ["loading", "stale", "fast"],
-    summary: "Chooses a database, from 0 to 15.",
+    summary: "Selects a database, from 0 to 15.",
     answer: select,
     after: ({ client, words }) => client.database = databaseOf(words[1]) ?? client.database,
   },

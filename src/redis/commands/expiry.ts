@@ -174,32 +174,32 @@ export function persist(key: Key): TouchOperation {
 }
 
 export const EXPIRY_COMMANDS: readonly Command[] = [
-  expireCommand("expire", "EX", "1.0.0", "Sets a key's time to live in seconds."),
-  expireCommand("pexpire", "PX", "2.6.0", "Sets a key's time to live in milliseconds."),
+  expireCommand("expire", "EX", "1.0.0", "Sets a key's TTL in seconds."),
+  expireCommand("pexpire", "PX", "2.6.0", "Sets a key's TTL in milliseconds."),
   expireCommand("expireat", "EXAT", "1.2.0", "Sets when a key expires, in Unix seconds."),
   expireCommand("pexpireat", "PXAT", "2.6.0", "Sets when a key expires, in Unix milliseconds."),
   timeCommand(
     "ttl",
     "1.0.0",
-    "How long a key has to live, in seconds.",
+    "Returns a key's TTL in seconds.",
     (atMs, nowMs) => Math.floor((Math.max(0, atMs - nowMs) + 500) / 1000),
   ),
   timeCommand(
     "pttl",
     "2.6.0",
-    "How long a key has to live, in milliseconds.",
+    "Returns a key's TTL in milliseconds.",
     (atMs, nowMs) => Math.max(0, Math.round(atMs - nowMs)),
   ),
   timeCommand(
     "expiretime",
     "7.0.0",
-    "When a key expires, in Unix seconds.",
+    "Returns when a key expires, in Unix seconds.",
     (atMs) => Math.floor((atMs + 500) / 1000),
   ),
   timeCommand(
     "pexpiretime",
     "7.0.0",
-    "When a key expires, in Unix milliseconds.",
+    "Returns when a key expires, in Unix milliseconds.",
     (atMs) => Math.round(atMs),
   ),
   {
@@ -208,7 +208,7 @@ export const EXPIRY_COMMANDS: readonly Command[] = [
     flags: ["write", "fast"],
     group: "generic",
     since: "2.2.0",
-    summary: "Lets a key live for ever.",
+    summary: "Removes a key's TTL.",
     keys: { first: 1, last: 1, step: 1 },
     work: ({ words }) => touch(persist(words[1])),
   },

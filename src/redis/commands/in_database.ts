@@ -38,7 +38,9 @@ function checkNames(command: Command, words: readonly string[]): void {
     words,
   );
   if (names.every((key) => holdsKey(0, key))) return;
-  throw new CommandError("ERR a key of this name belongs to another database: SELECT that one");
+  throw new CommandError(
+    "ERR this key name is reserved for another database; use SELECT to access it",
+  );
 }
 
 function translated(command: Command, database: number): Command {

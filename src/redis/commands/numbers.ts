@@ -36,28 +36,28 @@ export const NUMBER_COMMANDS: readonly Command[] = [
     ...BASE,
     name: "incr",
     arity: 2,
-    summary: "Adds 1 to a whole number.",
+    summary: "Increments an integer by 1.",
     work: ({ words }) => increment(words[1], 1n),
   },
   {
     ...BASE,
     name: "decr",
     arity: 2,
-    summary: "Takes 1 from a whole number.",
+    summary: "Decrements an integer by 1.",
     work: ({ words }) => increment(words[1], -1n),
   },
   {
     ...BASE,
     name: "incrby",
     arity: 3,
-    summary: "Adds to a whole number.",
+    summary: "Increments an integer by the given amount.",
     work: ({ words }) => increment(words[1], bigIntegerOf(words[2])),
   },
   {
     ...BASE,
     name: "decrby",
     arity: 3,
-    summary: "Takes from a whole number.",
+    summary: "Decrements an integer by the given amount.",
     work: ({ words }) => decrement(words[1], bigIntegerOf(words[2])),
   },
   {
@@ -65,7 +65,7 @@ export const NUMBER_COMMANDS: readonly Command[] = [
     name: "incrbyfloat",
     arity: 3,
     since: "2.6.0",
-    summary: "Adds to a number with a fraction.",
+    summary: "Increments a floating-point number by the given amount.",
     revise: ({ words }) => ({
       keys: [words[1]],
       decide: ([record]) => {

@@ -42,7 +42,7 @@ export const OBJECT_COMMANDS: readonly Command[] = [
     name: "memory|usage",
     arity: -3,
     since: "4.0.0",
-    summary: "Bytes of a key and its value, compressed if it is.",
+    summary: "Returns the stored size of a key and its value in bytes, after compression.",
     edit: ({ words: [, key, ...options] }) => {
       if (options.length > 0) {
         if (options.length !== 2 || options[0].toLowerCase() !== "samples") throw syntaxError();
@@ -54,26 +54,26 @@ export const OBJECT_COMMANDS: readonly Command[] = [
   {
     ...BASE,
     name: "object|encoding",
-    summary: "How Redis would keep the value.",
+    summary: "Returns the encoding that Redis would use for the value.",
     work: ({ door, words }) => readOne(words[1], (record) => encodingOf(door, record)),
   },
   {
     ...BASE,
     name: "object|refcount",
-    summary: "1 for every key.",
+    summary: "Returns 1 for every existing key.",
     work: ({ words }) => readOne(words[1], (record) => record === undefined ? null : 1),
   },
   {
     ...BASE,
     name: "object|idletime",
-    summary: "0 for every key: when they were read is not kept.",
+    summary: "Returns 0 for every existing key: access times are not tracked.",
     work: ({ words }) => readOne(words[1], (record) => record === undefined ? null : 0),
   },
   {
     ...BASE,
     name: "object|freq",
     since: "4.0.0",
-    summary: "Always refused: how often keys are read is not kept.",
+    summary: "Fails for every existing key: access frequency is not tracked.",
     work: ({ words }) =>
       readOne(words[1], (record) => {
         if (record === undefined) return null;

@@ -8,7 +8,7 @@ import { heldIn, sizeBytesIn, type Structures, textIn } from "../structures/stru
 import { CommandError, type Edit, type Work } from "./command.ts";
 
 const VALUE_LOST = "UNKNOWN The value that this command read was lost in a failover; " +
-  "the commands around it were carried out";
+  "the commands around it were applied";
 
 /**
  * Returns the record that a `get` read. Throws `CommandError` if a replayed result omitted it and
@@ -48,14 +48,19 @@ export function readMany(
  */
 export function lookAt(edit: Edit, kept: KeptStructures): Work {
   const { keys, run } = edit;
-  const unchangeable = (): never => assert(false, "a command that reads changes nothing") as never;
+  const unchangeable = (): never =>
+    assert(false, "a read-only command must not modify a collection") as never;
   return {
     edit,
     operations: keys.map((key) => ({ kind: "get", key })),
     reply: (results, timeMs) => {
       const records = new Map(keys.map((key, i) => [key, recordOf(results[i])]));
       const structures: Structures = {
-        need: (all) => assert([...all].every((key) => records.has(key)), "its keys are named"),
+        need: (all) =>
+          assert(
+            [...all].every((key) => records.has(key)),
+            "a batched read must declare all its keys",
+          ),
         heldBy: (key) => heldIn(records.get(key)),
         text: (key) => textIn(records.get(key)),
         sizeBytes: (key) => sizeBytesIn(records.get(key)),

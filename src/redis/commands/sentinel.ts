@@ -105,7 +105,7 @@ const BASE = {
 const REPLICAS = {
   ...BASE,
   arity: 3,
-  summary: "An empty list: every node is a master.",
+  summary: "Returns an empty list: every node is a master.",
   answer: () => [],
 } as const;
 
@@ -114,7 +114,7 @@ export const SENTINEL_COMMANDS: readonly Command[] = [
     ...BASE,
     name: "sentinel|get-master-addr-by-name",
     arity: 3,
-    summary: "The address of this node, or nil if it does not reach a majority of the nodes.",
+    summary: "Returns this node's address, or nil if it cannot reach a majority of the nodes.",
     answer: masterAddress,
   },
   {
@@ -152,7 +152,7 @@ export const SENTINEL_COMMANDS: readonly Command[] = [
     name: "sentinel|myid",
     arity: 2,
     since: "6.2.0",
-    summary: "The ID of this node.",
+    summary: "Returns this node's ID.",
     answer: ({ door }) => clusterIdOf(door.service.cluster().nodeId),
   },
 ];

@@ -223,7 +223,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     ...BASE,
     name: "info",
     arity: -1,
-    summary: "What the node says of itself.",
+    summary: "Returns information and statistics about this node.",
     answer: info,
     alone: async (call) => {
       await call.door.keyCounts.count();
@@ -236,7 +236,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     arity: -3,
     flags: ["noscript", ...BASE.flags],
     since: "2.0.0",
-    summary: "Settings that match.",
+    summary: "Returns the settings that match patterns.",
     answer: configGet,
   },
   {
@@ -245,7 +245,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     arity: -4,
     flags: ["admin", "noscript", ...BASE.flags],
     since: "2.0.0",
-    summary: "Refuses to change a setting: a node's settings are its flags.",
+    summary: "Sets notification flags or encoding thresholds; other settings are immutable.",
     answer: configSet,
   },
   {
@@ -254,7 +254,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     arity: 2,
     flags: ["admin", "noscript", ...BASE.flags],
     since: "2.0.0",
-    summary: "Begins to count anew.",
+    summary: "Resets the statistics.",
     answer: ({ door }) => {
       door.tally.reset(door.clock.monotonicMs());
       return OK;
@@ -266,7 +266,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     arity: 1,
     flags: ["fast", ...BASE.flags],
     since: "2.6.0",
-    summary: "The node's clock, in seconds and microseconds.",
+    summary: "Returns the node's time in seconds and microseconds.",
     answer: time,
   },
   {
@@ -275,7 +275,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     arity: 1,
     flags: ["noscript", "fast", ...BASE.flags],
     since: "2.8.12",
-    summary: "master: every node takes writes.",
+    summary: "Returns master: every node accepts writes.",
     answer: () => ["master", 0, []],
   },
   {
@@ -285,7 +285,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     arity: 3,
     flags: ["noscript"],
     since: "3.0.0",
-    summary: "On how many other nodes a write is when it is answered.",
+    summary: "Returns the number of followers that store a write before it is acknowledged.",
     answer: wait,
   },
   {
@@ -293,7 +293,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     name: "save",
     arity: 1,
     flags: ["admin", "noscript", "no_multi"],
-    summary: "Does nothing: what was answered is on the disks.",
+    summary: "Has no effect: acknowledged writes are already on disk.",
     answer: () => OK,
   },
   {
@@ -301,7 +301,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     name: "bgsave",
     arity: -1,
     flags: ["admin", "noscript"],
-    summary: "The same.",
+    summary: "Has no effect: acknowledged writes are already on disk.",
     answer: ({ words: [, how = "schedule", ...rest] }) => {
       if (how.toLowerCase() !== "schedule" || rest.length > 0) throw syntaxError();
       return new Status("Background saving started");
@@ -312,7 +312,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     name: "bgrewriteaof",
     arity: 1,
     flags: ["admin", "noscript"],
-    summary: "The same.",
+    summary: "Has no effect: the log is compacted automatically.",
     answer: () => new Status("Background append only file rewriting started"),
   },
   {
@@ -320,7 +320,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     name: "lastsave",
     arity: 1,
     flags: ["fast", ...BASE.flags],
-    summary: "The node's clock, in seconds: all is saved at any time.",
+    summary: "Returns the current Unix time: acknowledged writes are always on disk.",
     answer: ({ door }) => Math.floor(door.clock.wallMs() / 1000),
   },
   {
@@ -328,9 +328,11 @@ export const SERVER_COMMANDS: readonly Command[] = [
     name: "shutdown",
     arity: -1,
     flags: ["admin", "noscript", "no_multi", ...BASE.flags],
-    summary: "Always refused: a node is stopped where it was started.",
+    summary: "Always fails: stop a node with a signal.",
     answer: () => {
-      throw new CommandError("ERR a node is stopped by a signal, not by its clients");
+      throw new CommandError(
+        "ERR Cannot shut down the node from a client: send a signal to its process",
+      );
     },
   },
   {
@@ -338,7 +340,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     name: "debug",
     arity: -2,
     flags: ["admin", "noscript", ...BASE.flags],
-    summary: "Always refused.",
+    summary: "Always fails: DEBUG is not supported.",
     answer: () => {
       throw new CommandError(
         'ERR DEBUG command not allowed. If the enable-debug-command option is set to "local", you can run ' +

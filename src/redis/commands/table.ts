@@ -136,7 +136,7 @@ function helpFor(container: string, asked: string): Command | undefined {
     flags: ["loading", "stale"],
     group: "server",
     since: "5.0.0",
-    summary: "What the subcommands do.",
+    summary: "Describes the subcommands.",
     answer: () =>
       [
         `${container.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`,

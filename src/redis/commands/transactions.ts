@@ -90,7 +90,7 @@ export function queue(transaction: Transaction, request: Queued): void {
     transaction.sizeBytes > REDIS_QUEUED_SIZE_BYTES_MAX
   ) {
     throw new CommandError(
-      `ERR a transaction may have ${REDIS_QUEUED_MAX} commands and ${REDIS_QUEUED_SIZE_BYTES_MAX} bytes`,
+      `ERR the transaction exceeds the limit of ${REDIS_QUEUED_MAX} commands or ${REDIS_QUEUED_SIZE_BYTES_MAX} bytes`,
     );
   }
   transaction.queued.push(request);
@@ -111,14 +111,14 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     ...BASE,
     name: "multi",
     arity: 1,
-    summary: "Has the commands that follow wait for EXEC.",
+    summary: "Starts a transaction: later commands are queued until EXEC.",
     answer: multi,
   },
   {
     ...BASE,
     name: "exec",
     arity: 1,
-    summary: "Carries out what waits, in one step.",
+    summary: "Executes the queued commands as one transaction.",
     choose: exec,
   },
   {
@@ -126,7 +126,7 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     name: "discard",
     arity: 1,
     since: "2.0.0",
-    summary: "Forgets what waits.",
+    summary: "Discards the queued commands.",
     answer: discard,
   },
   {
@@ -134,7 +134,7 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     name: "watch",
     arity: -2,
     since: "2.2.0",
-    summary: "Has EXEC do nothing if a key changes before.",
+    summary: "Makes EXEC abort if any of the keys changes before it.",
     keys: { first: 1, last: -1, step: 1 },
     roles: () => ["read"],
     steps: watch,
@@ -144,7 +144,7 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     name: "unwatch",
     arity: 1,
     since: "2.2.0",
-    summary: "Forgets what WATCH was told.",
+    summary: "Stops watching all keys.",
     immediate: false,
     answer: ({ client }) => {
       client.forgetWatched();

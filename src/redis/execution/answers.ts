@@ -103,21 +103,21 @@ export function doneOf(
         ok: false,
         code: "conflict",
         outcome: "none",
-        detail: "the command reads or writes more than one entry may",
+        detail: "the command reads or writes more than fits in one log entry",
       };
     case "idempotency-table-full":
       return {
         ok: false,
         code: "overloaded",
         outcome: "none",
-        detail: "the partition remembers too many outcomes",
+        detail: "the partition's idempotency table is full",
       };
     default:
       return {
         ok: false,
         code: "internal",
         outcome: "unknown",
-        detail: `the answer was ${result.kind}`,
+        detail: `unexpected result kind ${result.kind}`,
       };
   }
 }

@@ -13,7 +13,7 @@ import type { Key, PartitionTimeMs, RecordView, SeenKeys, TxnCompare } from "../
 export class Unread extends Error {
   /** `keys` is never empty. */
   constructor(readonly keys: readonly Key[]) {
-    super("records are missing");
+    super("records have not been fetched");
   }
 }
 

@@ -91,7 +91,7 @@ export class Impossible extends Error {
 /** Sentinel reply: the commands need a large collection that this node does not have. */
 export const LONG_ELSEWHERE = new ErrorReply(TOO_LONG_HERE);
 const TOO_LONG = new ErrorReply(
-  "ERR the value would be longer than this cluster allows; nothing was done",
+  "ERR the value would exceed the cluster's size limit; nothing was done",
 );
 
 export const TOO_MUCH = new ErrorReply("ERR the command reads or writes too much");

@@ -65,7 +65,7 @@ interface AnswerHead {
 }
 
 const TOO_LONG = new ErrorReply(
-  `ERR this node holds no replica of the value, and passes on no more than ${REDIS_ERRAND_SIZE_BYTES_MAX} bytes`,
+  `ERR Cannot forward more than ${REDIS_ERRAND_SIZE_BYTES_MAX} bytes, and this node has no replica of the value; connect to a node that has one`,
 );
 
 function writeHead(head: RequestHead | AnswerHead): BytesWriter {

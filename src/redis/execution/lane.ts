@@ -99,7 +99,7 @@ const TOO_LATE: Failure = {
   ok: false,
   code: "overloaded",
   outcome: "none",
-  detail: "the partition did not get to it in time; nothing was done",
+  detail: "the request timed out in the partition's queue; nothing was done",
 };
 
 /** Batches the reads and the writes of one partition, in separate queues. */

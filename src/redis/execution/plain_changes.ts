@@ -77,7 +77,7 @@ function resultOf({ applied: { result, appliedIndex } }: WriteAnswer): TxnOperat
     case "deleted":
       return { kind: "delete", deleted: true, revision: result.revision };
     default: {
-      assert(result.kind === "not-found", "a change without a condition is carried out");
+      assert(result.kind === "not-found", "an unconditional change cannot be rejected");
       const revision: number = appliedIndex;
       return { kind: "delete", deleted: false, revision };
     }

@@ -141,13 +141,13 @@ const TOO_MUCH_TO_FETCH = new ErrorReply(
 const NOT_AS_TRIED = failure(
   "internal",
   "unknown",
-  "an operation failed that had passed its dry run",
+  "an operation failed at commit after it succeeded in speculative execution",
 );
 /** Sentinel for a batch in which a watched key was touched. The client that watched it gets nil. */
 const DEMAND_UNMET = new ErrorReply("ERR a watched key was touched");
 const ELSEWHERE = new ErrorReply(`${CROSS_PARTITION}; nothing was done`);
 const TOO_MANY_CONFLICTS = new ErrorReply(
-  "TRYAGAIN others change the same keys all the time; nothing was done",
+  "TRYAGAIN too many conflicts with concurrent writes to the same keys; nothing was done",
 );
 
 /**

@@ -130,7 +130,10 @@ function stepOf(call: Call, { command, words }: Queued): Step | Promise<Step> {
       if (fault !== undefined) return { reply: fault };
       return { work, keys: [], tryOut: (dryRun) => dryRun.run(work) };
     }
-    assert(!("steps" in command || "choose" in command), "it is carried out apart, or at once");
+    assert(
+      !("steps" in command || "choose" in command),
+      "multi-step commands run separately, and EXEC is never queued",
+    );
     const draft = draftOf(command, own);
     const { pacer } = call.door.scripts;
     const step = draft instanceof Promise

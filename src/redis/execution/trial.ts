@@ -50,7 +50,7 @@ export interface Untogether {
 }
 
 export const TOO_MANY_KEYS = new ErrorReply(
-  `ERR a command or transaction may look at ${TXN_COMPARES_MAX} keys and change ${TXN_OPERATIONS_MAX}; ` +
+  `ERR a command or transaction may read at most ${TXN_COMPARES_MAX} keys and write at most ${TXN_OPERATIONS_MAX}; ` +
     "nothing was done",
 );
 const TOO_LARGE = new ErrorReply("ERR the transaction would write too much; nothing was done");

@@ -158,7 +158,7 @@ export class Engine {
       lua.pushLibrary(state, library(lua));
     }
     if (!lua.call(state, lua.top(state) - 1, 0)) {
-      throw new Error(`the prelude of scripts fails: ${lua.stringAt(state, -1)}`);
+      throw new Error(`Cannot initialize the Lua sandbox: ${lua.stringAt(state, -1)}`);
     }
     const handler = lua.add((running) => this.#describe(lua, running));
     return { lua, state, json, handler, functions: new Map() };

@@ -126,7 +126,7 @@ export class JsonLibraries {
       },
       new: (state) => {
         if (this.#settings.length > LIBRARIES_MAX) {
-          lua.fail(state, `A script may make ${LIBRARIES_MAX} libraries`);
+          lua.fail(state, `Cannot create more than ${LIBRARIES_MAX} cjson instances in one script`);
         }
         this.push(state);
         return 1;

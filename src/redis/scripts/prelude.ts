@@ -21,7 +21,7 @@ local function protect(content)
   return table
 end
 
--- An error begins with a code; ERR stands for all that have none.
+-- Errors start with a code. ERR is the default.
 local function coded(text)
   text = text:gsub("^%-", "", 1)
   return text:find(" ", 1, true) and text or "ERR " .. text
@@ -36,7 +36,7 @@ local function message(field)
   end
 end
 
--- Lua does not check compiled code, so there is no way to bring any.
+-- Reject bytecode, because Lua does not verify it.
 local function compile(text, name)
   if type(text) == "string" and text:byte(1) == 27 then
     return nil, "attempt to load a compiled chunk"
@@ -44,7 +44,7 @@ local function compile(text, name)
   return loadstring(text, name)
 end
 
--- An error of a command is caught as its text.
+-- pcall returns a command's error as a string.
 local function caught(succeeded, first, ...)
   if not succeeded and type(first) == "table" and type(first.err) == "string" then
     first = first.err

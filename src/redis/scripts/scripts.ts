@@ -69,7 +69,7 @@ export class Scripts {
       return this.#engine ??= this.#newEngine(module);
     } catch (cause) {
       this.#loading = undefined;
-      throw new CommandError(`ERR this node can't run scripts: ${cause}`);
+      throw new CommandError(`ERR Cannot load the Lua interpreter: ${cause}`);
     }
   }
 

@@ -52,7 +52,9 @@ export function pushReply(
   reply: Reply,
   resp: RespVersion,
 ): void {
-  if (!lua.reserve(state, STEP)) throw new RangeError("a reply has too many levels for a script");
+  if (!lua.reserve(state, STEP)) {
+    throw new RangeError("the reply is nested too deeply for a script");
+  }
   const push = (one: Reply) => pushReply(lua, state, one, resp);
   const pushWrapped = (name: string, pushValue: () => void) => {
     lua.pushTable(state);
@@ -108,7 +110,10 @@ export function pushReply(
     pushList(resp === 2 ? reply.pairs.flat() : reply.pairs);
   } else if (reply instanceof PushReply) pushList(reply.items);
   else {
-    assert(!(reply instanceof WrittenReply), "what scripts ask for is answered here");
+    assert(
+      !(reply instanceof WrittenReply),
+      "a script's commands are never forwarded individually",
+    );
     pushList(reply as readonly Reply[]); // `DryRun.carryOut` has read deferred strings.
   }
 }

@@ -61,7 +61,7 @@ export function valueIn({ bytes, valueAt, end }: Item): string {
 export function checkCount(count: number): void {
   if (count <= REDIS_ITEMS_READ_MAX) return;
   throw new CommandError(
-    `ERR a command may look at ${REDIS_ITEMS_READ_MAX} members of a long value at a time`,
+    `ERR a command may read at most ${REDIS_ITEMS_READ_MAX} members of a large collection at a time`,
   );
 }
 

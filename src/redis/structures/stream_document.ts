@@ -82,7 +82,7 @@ export function streamDocument(stream: Stream): string {
 
 /** Throws `TypeError` unless the condition holds. */
 function check(condition: boolean): asserts condition {
-  if (!condition) throw new TypeError("no stream");
+  if (!condition) throw new TypeError("not a valid stream");
 }
 
 function textsOf(value: unknown, bytesOf: Quote): string[] {

@@ -166,7 +166,7 @@ export function encodeStructure(structure: ShortStructure): string {
 
 function scoredOf(pair: unknown, bytesOf: (text: string) => string): Scored {
   const [member, score] = listOf(pair);
-  if (typeof score !== "number") throw new TypeError("no score");
+  if (typeof score !== "number") throw new TypeError("the score is not a number");
   return { member: textOf(member, bytesOf), score };
 }
 

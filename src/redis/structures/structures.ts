@@ -95,6 +95,6 @@ export function structureOf<K extends Kind>(
   const structure = decodeStructure(kind, readValue(record.value));
   if (structure !== undefined) return structure;
   throw new CommandError(
-    `ERR the value has the type of a ${kind}, but not its form: another door wrote it`,
+    `ERR Cannot decode the ${kind}: it was written through another API and is not in the form of a ${kind}`,
   );
 }

@@ -77,7 +77,7 @@ export const HASH_COMMANDS: readonly Command[] = family(
       name: "hsetnx",
       arity: 4,
       flags: WRITES,
-      summary: "Sets a field that does not exist.",
+      summary: "Sets a field if it does not exist.",
       edit: changing("hash", (hash, { words: [, , field, value] }) => {
         const isNew = !hash.has(field);
         if (isNew) hash.set(field, value);
@@ -88,14 +88,14 @@ export const HASH_COMMANDS: readonly Command[] = family(
       name: "hget",
       arity: 3,
       flags: READS,
-      summary: "The value of a field.",
+      summary: "Returns the value of a field.",
       edit: looking("hash", null, (hash, { words }) => hash.get(words[2]) ?? null),
     },
     {
       name: "hmget",
       arity: -3,
       flags: READS,
-      summary: "The values of some fields.",
+      summary: "Returns the values of several fields.",
       edit: looking(
         "hash",
         ({ words }) => words.slice(2).map(() => null),
@@ -106,35 +106,35 @@ export const HASH_COMMANDS: readonly Command[] = family(
       name: "hgetall",
       arity: 2,
       flags: ["readonly"],
-      summary: "All fields and their values.",
+      summary: "Returns all fields and their values.",
       edit: looking("hash", new MapReply([]), (hash) => new MapReply([...hash])),
     },
     {
       name: "hkeys",
       arity: 2,
       flags: ["readonly"],
-      summary: "All fields.",
+      summary: "Returns all field names.",
       edit: looking("hash", [], (hash) => [...hash.keys()]),
     },
     {
       name: "hvals",
       arity: 2,
       flags: ["readonly"],
-      summary: "All values.",
+      summary: "Returns all values.",
       edit: looking("hash", [], (hash) => [...hash.values()]),
     },
     {
       name: "hlen",
       arity: 2,
       flags: READS,
-      summary: "How many fields there are.",
+      summary: "Returns the number of fields.",
       edit: looking("hash", 0, (hash) => hash.size),
     },
     {
       name: "hexists",
       arity: 3,
       flags: READS,
-      summary: "Whether there is such a field.",
+      summary: "Returns whether a field exists.",
       edit: looking("hash", 0, (hash, { words }) => hash.has(words[2]) ? 1 : 0),
     },
     {
@@ -142,14 +142,14 @@ export const HASH_COMMANDS: readonly Command[] = family(
       arity: 3,
       flags: READS,
       since: "3.2.0",
-      summary: "The length of a field's value.",
+      summary: "Returns the length of a field's value.",
       edit: looking("hash", 0, (hash, { words }) => hash.get(words[2])?.length ?? 0),
     },
     {
       name: "hdel",
       arity: -3,
       flags: ["write", "fast"],
-      summary: "Removes fields; answers how many there were.",
+      summary: "Deletes fields and returns the number deleted.",
       edit: changing("hash", (hash, { words }) => {
         const count = words.slice(2).filter((field) => hash.delete(field)).length;
         return { reply: count, did: count > 0 };
@@ -160,7 +160,7 @@ export const HASH_COMMANDS: readonly Command[] = family(
       arity: 4,
       flags: WRITES,
       reveals: () => true,
-      summary: "Adds to a field's whole number.",
+      summary: "Increments the integer value of a field.",
       edit: changing("hash", increment),
     },
     {
@@ -169,7 +169,7 @@ export const HASH_COMMANDS: readonly Command[] = family(
       flags: WRITES,
       reveals: () => true,
       since: "2.6.0",
-      summary: "Adds to a field's number with a fraction.",
+      summary: "Increments the floating-point value of a field.",
       edit: incrementFloat,
     },
     {
@@ -177,7 +177,7 @@ export const HASH_COMMANDS: readonly Command[] = family(
       arity: -2,
       flags: ["readonly"],
       since: "6.2.0",
-      summary: "Some fields.",
+      summary: "Returns random fields.",
       edit: randomField,
     },
     {
@@ -185,7 +185,7 @@ export const HASH_COMMANDS: readonly Command[] = family(
       arity: -3,
       flags: ["readonly"],
       since: "2.8.0",
-      summary: "All fields that match, with their values.",
+      summary: "Iterates over fields and their values.",
       edit: scanning("hash", {
         all: (hash) => hash,
         page: (hash, from, to) => hash.slice(from, to),

@@ -75,7 +75,7 @@ function* search(list: List, member: string, from: End, most = Infinity): Genera
   for (let done = 0; done < Math.min(length, most); done += PIECE_LENGTH) {
     if (done >= REDIS_ITEMS_COMPARED_MAX) {
       throw new CommandError(
-        `ERR a command may search ${REDIS_ITEMS_COMPARED_MAX} members of a list`,
+        `ERR a command may search at most ${REDIS_ITEMS_COMPARED_MAX} members of a list`,
       );
     }
     const end = Math.min(length, most, done + PIECE_LENGTH);
@@ -246,14 +246,14 @@ export const LIST_COMMANDS: readonly Command[] = family(
       name: "lpush",
       arity: -3,
       flags: WRITES,
-      summary: "Adds members before the first.",
+      summary: "Prepends elements to a list.",
       edit: pushing("left"),
     },
     {
       name: "rpush",
       arity: -3,
       flags: WRITES,
-      summary: "Adds members after the last.",
+      summary: "Appends elements to a list.",
       edit: pushing("right"),
     },
     {
@@ -261,7 +261,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
       arity: -3,
       flags: WRITES,
       since: "2.2.0",
-      summary: "Adds members before the first of a list that exists.",
+      summary: "Prepends elements to a list if it exists.",
       edit: pushing("left", true),
     },
     {
@@ -269,14 +269,14 @@ export const LIST_COMMANDS: readonly Command[] = family(
       arity: -3,
       flags: WRITES,
       since: "2.2.0",
-      summary: "Adds members after the last of a list that exists.",
+      summary: "Appends elements to a list if it exists.",
       edit: pushing("right", true),
     },
     {
       name: "lpop",
       arity: -2,
       flags: ["write", "fast"],
-      summary: "Takes the first members.",
+      summary: "Removes and returns the first elements.",
       reveals: () => true,
       edit: popping("left"),
     },
@@ -284,7 +284,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
       name: "rpop",
       arity: -2,
       flags: ["write", "fast"],
-      summary: "Takes the last members.",
+      summary: "Removes and returns the last elements.",
       reveals: () => true,
       edit: popping("right"),
     },
@@ -292,14 +292,14 @@ export const LIST_COMMANDS: readonly Command[] = family(
       name: "llen",
       arity: 2,
       flags: ["readonly", "fast"],
-      summary: "How many members there are.",
+      summary: "Returns the length of a list.",
       edit: looking("list", 0, (list) => list.length),
     },
     {
       name: "lrange",
       arity: 4,
       flags: ["readonly"],
-      summary: "The members between two places.",
+      summary: "Returns the elements in a range of indexes.",
       edit: (call) => {
         const [start, end] = call.words.slice(2).map(integerOf);
         return looking("list", [], (list) => list.slice(...placesOf(start, end, list.length)))(
@@ -311,7 +311,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
       name: "lindex",
       arity: 3,
       flags: ["readonly"],
-      summary: "The member at a place.",
+      summary: "Returns the element at an index.",
       edit: (call) => {
         const at = integerOf(call.words[2]);
         return looking("list", null, (list) => list.at(at) ?? null)(call);
@@ -321,7 +321,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
       name: "lset",
       arity: 4,
       flags: ["write", "denyoom"],
-      summary: "Replaces the member at a place.",
+      summary: "Replaces the element at an index.",
       edit: changing("list", (list, { words: [, , place, member] }) => {
         if (list.length === 0) throw new CommandError("ERR no such key");
         const index = integerOf(place);
@@ -336,21 +336,21 @@ export const LIST_COMMANDS: readonly Command[] = family(
       arity: 5,
       flags: ["write", "denyoom"],
       since: "2.2.0",
-      summary: "Adds a member beside another.",
+      summary: "Inserts an element before or after another.",
       edit: insert,
     },
     {
       name: "lrem",
       arity: 4,
       flags: ["write"],
-      summary: "Removes members that equal a text.",
+      summary: "Removes elements that equal a value.",
       edit: changing("list", remove),
     },
     {
       name: "ltrim",
       arity: 4,
       flags: ["write"],
-      summary: "Keeps the members between two places only.",
+      summary: "Trims a list to a range of indexes.",
       edit: (call) => {
         const [start, end] = call.words.slice(2).map(integerOf);
         return changing("list", (list) => {
@@ -367,7 +367,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
       arity: -3,
       flags: ["readonly"],
       since: "6.0.6",
-      summary: "Where a text stands.",
+      summary: "Returns the indexes of matching elements.",
       edit: position,
     },
     {
@@ -375,7 +375,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
       arity: 5,
       flags: ["write", "denyoom"],
       since: "6.2.0",
-      summary: "Takes a member from one list to another.",
+      summary: "Moves an element from one list to another.",
       keys: TWO_KEYS,
       reveals: () => true,
       edit: ({ words: [, from, to, out, into] }) => move(from, to, endOf(out), endOf(into)),
@@ -385,7 +385,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
       arity: 3,
       flags: ["write", "denyoom"],
       since: "1.2.0",
-      summary: "Takes the last member of a list to the beginning of another.",
+      summary: "Moves the last element of a list to the head of another.",
       keys: TWO_KEYS,
       reveals: () => true,
       edit: ({ words: [, from, to] }) => move(from, to, "right", "left"),
@@ -395,7 +395,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
       arity: -4,
       flags: ["write", "movablekeys"],
       since: "7.0.0",
-      summary: "Takes members of the first list that has some.",
+      summary: "Pops elements from the first non-empty list.",
       keys: undefined,
       keysOf: (words) => countedKeysIfAny(words, 1),
       reveals: () => true,

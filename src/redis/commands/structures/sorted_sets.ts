@@ -205,7 +205,7 @@ export const SORTED_SET_COMMANDS: readonly Command[] = family(
       // With INCR it returns the new score.
       reveals: (words) =>
         /^incr$/i.test(words.slice(2).find((word) => !/^(?:nx|xx|gt|lt|ch)$/i.test(word)) ?? ""),
-      summary: "Sets the scores of members.",
+      summary: "Adds members or updates their scores.",
       edit: add,
     },
     {
@@ -213,14 +213,14 @@ export const SORTED_SET_COMMANDS: readonly Command[] = family(
       arity: 4,
       flags: WRITES,
       reveals: () => true,
-      summary: "Adds to a member's score.",
+      summary: "Increments a member's score.",
       edit: increment,
     },
     {
       name: "zrem",
       arity: -3,
       flags: ["write", "fast"],
-      summary: "Removes members; answers how many there were.",
+      summary: "Removes members and returns the number removed.",
       edit: changing("zset", (set, { words }) => {
         const count = words.slice(2).filter((member) => set.delete(member)).length;
         return { reply: count, did: count > 0 };
@@ -230,14 +230,14 @@ export const SORTED_SET_COMMANDS: readonly Command[] = family(
       name: "zcard",
       arity: 2,
       flags: READS,
-      summary: "How many members there are.",
+      summary: "Returns the number of members.",
       edit: looking("zset", 0, (set) => set.size),
     },
     {
       name: "zscore",
       arity: 3,
       flags: READS,
-      summary: "A member's score.",
+      summary: "Returns a member's score.",
       edit: looking("zset", null, (set, { words }) => {
         const score = set.score(words[2]);
         return score === undefined ? null : scoreReply(score);
@@ -248,7 +248,7 @@ export const SORTED_SET_COMMANDS: readonly Command[] = family(
       arity: -3,
       flags: READS,
       since: "6.2.0",
-      summary: "The scores of some members.",
+      summary: "Returns the scores of several members.",
       edit: looking(
         "zset",
         ({ words }) => words.slice(2).map(() => null),
@@ -264,7 +264,7 @@ export const SORTED_SET_COMMANDS: readonly Command[] = family(
       arity: 3,
       flags: READS,
       since: "2.0.0",
-      summary: "How many members have lower scores.",
+      summary: "Returns a member's rank in ascending order.",
       edit: rank(false),
     },
     {
@@ -272,7 +272,7 @@ export const SORTED_SET_COMMANDS: readonly Command[] = family(
       arity: 3,
       flags: READS,
       since: "2.0.0",
-      summary: "How many members have higher scores.",
+      summary: "Returns a member's rank in descending order.",
       edit: rank(true),
     },
     {
@@ -280,7 +280,7 @@ export const SORTED_SET_COMMANDS: readonly Command[] = family(
       arity: -2,
       flags: ["write", "fast"],
       since: "5.0.0",
-      summary: "Takes the members with the lowest scores.",
+      summary: "Removes and returns the members with the lowest scores.",
       reveals: () => true,
       edit: popping(false),
     },
@@ -289,7 +289,7 @@ export const SORTED_SET_COMMANDS: readonly Command[] = family(
       arity: -2,
       flags: ["write", "fast"],
       since: "5.0.0",
-      summary: "Takes the members with the highest scores.",
+      summary: "Removes and returns the members with the highest scores.",
       reveals: () => true,
       edit: popping(true),
     },
@@ -298,7 +298,7 @@ export const SORTED_SET_COMMANDS: readonly Command[] = family(
       arity: -4,
       flags: ["write", "movablekeys"],
       since: "7.0.0",
-      summary: "Takes members of the first sorted set that has some.",
+      summary: "Pops members from the first non-empty sorted set.",
       keys: undefined,
       keysOf: (words) => countedKeysIfAny(words, 1),
       reveals: () => true,
@@ -309,7 +309,7 @@ export const SORTED_SET_COMMANDS: readonly Command[] = family(
       arity: -2,
       flags: ["readonly"],
       since: "6.2.0",
-      summary: "Some members.",
+      summary: "Returns random members.",
       edit: randomMember,
     },
     {
@@ -317,7 +317,7 @@ export const SORTED_SET_COMMANDS: readonly Command[] = family(
       arity: -3,
       flags: ["readonly"],
       since: "2.8.0",
-      summary: "All members that match, with their scores.",
+      summary: "Iterates over members and their scores.",
       edit: scanning("zset", {
         all: (set) => set.slice(0, set.size),
         page: (set, from, to) => set.byMember(from, to),

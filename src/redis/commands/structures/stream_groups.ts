@@ -125,21 +125,21 @@ export const STREAM_GROUP_COMMANDS: readonly Command[] = family(
       name: "xgroup|create",
       arity: -5,
       flags: ["write", "denyoom"],
-      summary: "Makes a group that reads on from an id; from $ on only what is new.",
+      summary: "Creates a consumer group that reads after an ID, or only new entries with $.",
       edit: create,
     },
     {
       name: "xgroup|setid",
       arity: -5,
       flags: ADMINISTERS,
-      summary: "Has a group read on from another id.",
+      summary: "Sets a consumer group's last delivered ID.",
       edit: setId,
     },
     {
       name: "xgroup|destroy",
       arity: 4,
       flags: ADMINISTERS,
-      summary: "Removes a group.",
+      summary: "Removes a consumer group.",
       edit: destroy,
     },
     {
@@ -158,7 +158,7 @@ export const STREAM_GROUP_COMMANDS: readonly Command[] = family(
       name: "xgroup|delconsumer",
       arity: 5,
       flags: ADMINISTERS,
-      summary: "Removes a consumer; answers how many entries were pending with it.",
+      summary: "Removes a consumer and returns the number of its pending entries.",
       edit: changingGroup((group, { words: [, , , consumer] }) => {
         const did = group.seenMs.has(consumer);
         return { reply: group.dismiss(consumer), did };
@@ -168,8 +168,7 @@ export const STREAM_GROUP_COMMANDS: readonly Command[] = family(
       name: "xack",
       arity: -4,
       flags: ["write", "fast"],
-      summary:
-        "Ends the wait for entries that a consumer is done with; answers how many there were.",
+      summary: "Acknowledges pending entries and returns the number acknowledged.",
       edit: changingStream(0, (stream, { words: [, , name, ...texts] }) => {
         const group = stream.groups.get(name);
         if (group === undefined) return { reply: 0, did: false };

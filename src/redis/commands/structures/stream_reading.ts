@@ -96,14 +96,14 @@ export const STREAM_READING_COMMANDS: readonly Command[] = [
     name: "xread",
     arity: -4,
     flags: ["readonly", "blocking", "movablekeys"],
-    summary: "Entries of streams after some ids; waits for them if BLOCK says so.",
+    summary: "Returns the entries of streams after the given IDs, optionally blocking.",
   }),
   withVariant({
     ...BASE,
     name: "xreadgroup",
     arity: -7,
     flags: ["write", "blocking", "movablekeys"],
-    summary: "Entries that no other consumer of a group gets; waits for them if BLOCK says so.",
+    summary: "Returns entries for a consumer of a group, optionally blocking.",
     reveals: () => true,
   }),
 ];

@@ -5,8 +5,9 @@ import { allowsKey, covers, type Principal, type Role } from "../auth/mod.ts";
 import type { Key } from "../store/types.ts";
 import { userNameOf } from "./access.ts";
 import type { Client } from "./client.ts";
-import { type Command, CommandError, keysOf } from "./commands/command.ts";
-import type { Door } from "./door.ts";
+import { type Command, keysOf } from "./commands/command.ts";
+import { CommandError } from "./command_error.ts";
+import type { RedisContext } from "./context.ts";
 import { NO_AUTH, WRONG_PASS } from "./errors.ts";
 import { ErrorReply } from "./protocol/reply.ts";
 
@@ -17,7 +18,7 @@ const REDUCED = new ErrorReply(
   "NOPERM this connection's token has lost permissions; no element was consumed",
 );
 
-type Server = Pick<Door, "access" | "channels" | "tracking">;
+type Server = Pick<RedisContext, "access" | "channels" | "tracking">;
 
 /**
  * Authenticates a connection. Throws `CommandError` if the token is unknown or belongs to another

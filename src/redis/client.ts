@@ -52,6 +52,9 @@ export interface Line {
   cut(): void;
 }
 
+/** Stub connection of a forwarded command, whose real connection is on the forwarding node. */
+export const NO_LINE: Line = { push: () => {}, watchOver: () => {}, cut: () => {} };
+
 export class Client {
   resp: RespVersion = 2;
   /** Selected database. */
@@ -109,6 +112,11 @@ export class Client {
   /** Whether it subscribes to anything or tracks keys. */
   get receivesPushes(): boolean {
     return this.subscriptionCount + this.listening.shard.size > 0 || this.tracked !== undefined;
+  }
+
+  /** Whether this client represents a command that another node has forwarded. */
+  get isForwarded(): boolean {
+    return this.line === NO_LINE;
   }
 
   /** Stops watching all keys. */

@@ -10,7 +10,7 @@ import {
 } from "../base/limits.ts";
 import type { Address, Connection } from "../platform/ports.ts";
 import { Client, type Line } from "./client.ts";
-import type { Door } from "./door.ts";
+import type { RedisContext } from "./context.ts";
 import { UNBLOCKED } from "./blocking/blocking_call.ts";
 import { Pipeline } from "./execution/pipeline.ts";
 import { ErrorReply, type PushReply, type Reply } from "./protocol/reply.ts";
@@ -32,14 +32,17 @@ export interface Acceptance {
   readonly id: number;
   readonly local: Address;
   readonly isStrict: boolean;
+  /** Callback that receives every change of `heldBytes`. It may close any connection. */
+  readonly onHeldChange: (differenceBytes: number) => void;
 }
 
 export class ClientConnection implements Line {
   readonly client: Client;
   /** Buffered request and reply bytes, as last reported to the server. */
   heldBytes = 0;
-  readonly #door: Door;
+  readonly #context: RedisContext;
   readonly #connection: Connection;
+  readonly #onHeldChange: Acceptance["onHeldChange"];
   readonly #parser = new RequestParser();
   readonly #answers = new ReplyBuffer();
   readonly #pipeline: Pipeline;
@@ -63,12 +66,14 @@ export class ClientConnection implements Line {
   #isCut = false;
   readonly #ended = Promise.withResolvers<void>();
 
-  constructor(door: Door, connection: Connection, { id, local, isStrict }: Acceptance) {
-    this.#door = door;
+  constructor(context: RedisContext, connection: Connection, acceptance: Acceptance) {
+    const { id, local, isStrict, onHeldChange } = acceptance;
+    this.#onHeldChange = onHeldChange;
+    this.#context = context;
     this.#connection = connection;
-    const nowMs = door.clock.monotonicMs();
+    const nowMs = context.clock.monotonicMs();
     this.client = new Client(id, connection.remote, local, isStrict, nowMs, this);
-    this.#pipeline = new Pipeline(door, this.client, {
+    this.#pipeline = new Pipeline(context, this.client, {
       answer: (reply) => this.#answer(reply),
       unsentBytes: () => this.#answers.length,
       relieve: () => this.#write(),
@@ -88,7 +93,7 @@ export class ClientConnection implements Line {
   #countHeld(): void {
     const before = this.heldBytes;
     this.heldBytes = this.#isCut ? 0 : this.#answers.length + this.#parser.heldBytes;
-    this.#door.countHeld(this.heldBytes - before);
+    this.#onHeldChange(this.heldBytes - before);
   }
 
   async #serve(): Promise<void> {
@@ -96,7 +101,7 @@ export class ClientConnection implements Line {
     for (;;) {
       const { requests, fault } = this.#received();
       if (requests.length > 0) {
-        client.lastUsedMs = this.#door.clock.monotonicMs();
+        client.lastUsedMs = this.#context.clock.monotonicMs();
         await this.#pipeline.run(requests);
       }
       if (fault !== undefined) this.#answer(new ErrorReply(`ERR Protocol error: ${fault.message}`));
@@ -120,7 +125,7 @@ export class ClientConnection implements Line {
     if (!waits || this.#isPushing) return;
     this.#isPushing = true;
     // Defer the write to the end of this event-loop turn, so that its pushes share one write.
-    this.#door.clock.defer(() => {
+    this.#context.clock.defer(() => {
       this.#isPushing = false;
       void this.#write();
     });
@@ -129,7 +134,7 @@ export class ClientConnection implements Line {
   /** Parses up to `REDIS_PIPELINE_MAX` complete requests from the buffered input. */
   #received(): { requests: Request[]; fault: ProtocolError | undefined } {
     const requests: Request[] = [];
-    const { access } = this.#door;
+    const { access } = this.#context;
     this.#parser.isStranger = access.isGuarded() && this.client.token === undefined;
     try {
       while (requests.length < REDIS_PIPELINE_MAX) {
@@ -174,7 +179,7 @@ export class ClientConnection implements Line {
     const chunks = await ahead.take();
     if (ahead.isOver) this.#ahead = undefined;
     for (const chunk of chunks) {
-      this.#door.tally.counts.readBytes += chunk.length;
+      this.#context.tally.counts.readBytes += chunk.length;
       for (let at = 0; at < chunk.length;) {
         const room = this.#parser.room();
         const piece = chunk.subarray(at, at + room.length);
@@ -194,14 +199,14 @@ export class ClientConnection implements Line {
       if (this.#ahead !== undefined) return await this.#readOn(this.#ahead);
       const room = this.#parser.room();
       if (this.#parser.heldBytes > REDIS_READ_SIZE_BYTES_MAX) {
-        this.#stalledSinceMs = this.#door.clock.monotonicMs();
+        this.#stalledSinceMs = this.#context.clock.monotonicMs();
         this.#countHeld();
       }
       const count = await this.#connection.read(room);
       if (count === null) return false;
       this.#hasMore = count === room.length;
       this.#parser.filled(count);
-      this.#door.tally.counts.readBytes += count;
+      this.#context.tally.counts.readBytes += count;
       return true;
     } catch {
       return false;
@@ -228,13 +233,15 @@ export class ClientConnection implements Line {
   async #writeOut(): Promise<boolean> {
     try {
       while (this.#answers.length > 0) {
-        this.#stalledSinceMs = this.#door.clock.monotonicMs();
+        this.#stalledSinceMs = this.#context.clock.monotonicMs();
         this.#countHeld();
         const answers = this.#answers.take();
         await this.#connection.write(answers);
-        this.#door.tally.counts.writtenBytes += answers.length;
+        this.#context.tally.counts.writtenBytes += answers.length;
         // Write one piece per event-loop turn, so that a large reply does not block other clients.
-        if (this.#answers.length > 0) await new Promise<void>((go) => this.#door.clock.defer(go));
+        if (this.#answers.length > 0) {
+          await new Promise<void>((go) => this.#context.clock.defer(go));
+        }
       }
       this.#countHeld();
       this.#pushedBytes = 0;
@@ -258,7 +265,7 @@ export class ClientConnection implements Line {
     this.client.endWait?.(UNBLOCKED);
     if (this.#isReading) {
       // Give the pending read time to return data that has already arrived.
-      this.#door.clock.setTimer(LAST_READ_MS, () => this.#isReading && this.cut());
+      this.#context.clock.setTimer(LAST_READ_MS, () => this.#isReading && this.cut());
     }
     return this.#ended.promise;
   }

@@ -1,11 +1,11 @@
 // Table of SCAN cursors. A Redis cursor must fit in 64 bits and a key does not, so the node stores
 // recent scan positions and hands out numbers for them. A cursor can be reused until it is evicted.
 
+import type { Principal } from "../auth/mod.ts";
 import { REDIS_CURSORS_MAX } from "../base/limits.ts";
 import type { PartitionId } from "../base/ids.ts";
 import type { Random } from "../platform/ports.ts";
 import type { Key } from "../store/types.ts";
-import type { Client } from "./client.ts";
 
 /** Position at which a scan resumes: after a key, or at the start of the partition. */
 export interface ScanPosition {
@@ -13,7 +13,7 @@ export interface ScanPosition {
   readonly after: Key | undefined;
 }
 
-type Owner = Pick<Client, "principal">;
+type Owner = { readonly principal: Principal | undefined };
 
 type Positions = Map<string, ScanPosition>;
 

@@ -7,7 +7,7 @@
 import { latin1FromBytes, utf8Bytes } from "../base/bytes.ts";
 import type { Failure } from "../node/service.ts";
 import type { OperationError } from "../store/types.ts";
-import { CommandError } from "./commands/command.ts";
+import { CommandError } from "./command_error.ts";
 import { ErrorReply } from "./protocol/reply.ts";
 
 export const SYNTAX = "ERR syntax error";

@@ -2,7 +2,7 @@
 // logged, and the node keeps running without it.
 
 import type { Address } from "../platform/ports.ts";
-import { Door, type DoorOptions } from "./door.ts";
+import { type DoorOptions, RedisServer } from "./door.ts";
 
 export interface Ports {
   readonly plain: Address;
@@ -27,10 +27,10 @@ export interface OpenDoor {
 
 /** Starts the server. Returns undefined if the standalone port cannot be bound. */
 export async function openDoor(options: DoorOptions, ports: Ports): Promise<OpenDoor | undefined> {
-  const door = new Door(options);
+  const server = new RedisServer(options);
   const bind = async (address: Address, isStrict: boolean): Promise<Address | undefined> => {
     try {
-      return await door.listen(address, isStrict);
+      return await server.listen(address, isStrict);
     } catch (cause) {
       options.log.log("warn", "cannot open Redis port", {
         address,
@@ -41,9 +41,9 @@ export async function openDoor(options: DoorOptions, ports: Ports): Promise<Open
   };
   const address = await bind(ports.plain, false);
   if (address === undefined) return undefined;
-  door.advertisedAddress = ports.advertisePlain ?? address;
+  server.context.advertisedAddress = ports.advertisePlain ?? address;
   const strict = await bind(ports.strict, true);
   // Without a cluster-mode port, advertise the standalone port, which serves every key.
   const announced = strict === undefined ? address : ports.advertise;
-  return { address, announced, stop: (graceMs) => door.stop(graceMs) };
+  return { address, announced, stop: (graceMs) => server.stop(graceMs) };
 }

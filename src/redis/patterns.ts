@@ -4,7 +4,7 @@
 
 import { REDIS_PATTERN_SIZE_BYTES_MAX } from "../base/limits.ts";
 import { Cost, spend } from "./budget.ts";
-import { CommandError } from "./commands/command.ts";
+import { CommandError } from "./command_error.ts";
 
 export type Matcher = (text: string) => boolean;
 

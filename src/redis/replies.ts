@@ -1,7 +1,8 @@
 // Converts store results and command errors to Redis replies.
 
 import type { PartitionTimeMs, TxnOperationResult } from "../store/types.ts";
-import { CommandError, type Work } from "./commands/command.ts";
+import type { Work } from "./commands/command.ts";
+import { CommandError } from "./command_error.ts";
 import { OPERATION_ERRORS } from "./errors.ts";
 import { ErrorReply, type Reply } from "./protocol/reply.ts";
 

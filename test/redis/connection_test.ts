@@ -155,7 +155,7 @@ Deno.test("graceful shutdown replies to all received commands, then closes the c
   await idle.call("PING");
   const replies = client.pipeline(Array.from({ length: 2500 }, (_, i) => ["SET", `k${i % 7}`, i]));
   await new Promise((resolve) => setTimeout(resolve)); // The first commands start.
-  await test.door.stop(5000);
+  await test.server.stop(5000);
   const texts = new Set(
     (await replies).map((reply) => reply instanceof Error ? reply.message : reply),
   );

@@ -2,7 +2,7 @@
 // connect to it over an in-memory network.
 
 import process from "node:process";
-import { Door, type DoorOptions, OPEN_ACCESS } from "../../src/redis/mod.ts";
+import { type DoorOptions, OPEN_ACCESS, RedisServer } from "../../src/redis/mod.ts";
 import { DenoClock, NodeDigest } from "../../src/platform/deno/mod.ts";
 import type { Log, TimerHandle } from "../../src/platform/ports.ts";
 import { txnLimits } from "../../src/store/mod.ts";
@@ -54,7 +54,8 @@ export class HandClock extends DenoClock {
 export class TestDoor implements AsyncDisposable {
   readonly node = new LimitingNode();
   readonly network = new MemoryNetwork();
-  readonly door: Door;
+  readonly server: RedisServer;
+  readonly door: RedisServer["context"];
   readonly logged: string[] = [];
 
   private constructor(options: Partial<DoorOptions>) {
@@ -63,7 +64,7 @@ export class TestDoor implements AsyncDisposable {
         void this.logged.push(`${level}: ${message} ${JSON.stringify(fields ?? {})}`),
       with: () => log,
     };
-    this.door = new Door({
+    this.server = new RedisServer({
       service: this.node,
       clock: new DenoClock(),
       random: new SeededRandom(1),
@@ -81,12 +82,13 @@ export class TestDoor implements AsyncDisposable {
       },
       ...options,
     });
+    this.door = this.server.context;
   }
 
   static async open(options: Partial<DoorOptions> = {}): Promise<TestDoor> {
     const test = new TestDoor(options);
-    await test.door.listen(PLAIN, false);
-    await test.door.listen(STRICT, true);
+    await test.server.listen(PLAIN, false);
+    await test.server.listen(STRICT, true);
     return test;
   }
 
@@ -101,6 +103,6 @@ export class TestDoor implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.door.stop(1000);
+    await this.server.stop(1000);
   }
 }

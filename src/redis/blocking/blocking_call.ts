@@ -2,12 +2,11 @@
 // attempt it again. No new attempt starts once the client is known to have disconnected.
 
 import type { Key } from "../../store/types.ts";
-import type { Call, Edit } from "../commands/command.ts";
+import type { BlockingCall, Call } from "../commands/command.ts";
 import { WRONG_TYPE } from "../errors.ts";
 import { ErrorReply, NO_LIST, type Reply, WrittenReply } from "../protocol/reply.ts";
 import { draftOfEdit } from "../execution/drafts.ts";
 import { placeOf } from "../execution/transaction.ts";
-import type { Waiter } from "./blocked_clients.ts";
 import { REDIS_BLOCKING_KEYS_MAX } from "../../base/limits.ts";
 
 /** Maximum timer delay, about 24.8 days. */
@@ -22,41 +21,21 @@ const TOO_MANY_KEYS = new ErrorReply(
   `ERR the command would wait for more than the limit of ${REDIS_BLOCKING_KEYS_MAX} keys`,
 );
 
-/** A parsed blocking command. */
-export interface BlockingCall extends Waiter {
-  /** Keys in the order in which they are tried. They may span partitions. */
-  readonly keys: readonly Key[];
-  /** Timeout; `Infinity` blocks indefinitely. */
-  readonly timeoutMs: number;
-  /** Whether the command stays blocked if a key receives a value of another type. */
-  readonly ignoresOtherTypes: boolean;
-  /**
-   * Returns the arguments with which a retry resumes at the current position. If omitted, they do
-   * not change.
-   */
-  words?(): readonly string[];
-  /**
-   * Builds one attempt on keys of one partition. Its reply is null or `NO_LIST` if no data is
-   * available.
-   */
-  edit(keys: readonly Key[]): Edit;
-}
-
 export async function carryOutBlocking(
   given: Call,
   blockingCall: BlockingCall,
 ): Promise<Reply> {
-  const { client, door } = given;
+  const { client, context } = given;
   const call = { ...given };
   const found = await attempt(call, blockingCall);
   if (found !== undefined) return found;
   if (blockingCall.keys.length > REDIS_BLOCKING_KEYS_MAX) return TOO_MANY_KEYS;
-  const place = door.blockedClients.enter(blockingCall);
+  const place = context.blockedClients.enter(blockingCall);
   const over = Promise.withResolvers<Reply>();
   const { timeoutMs } = blockingCall;
   const timer = timeoutMs === Infinity
     ? undefined
-    : door.clock.setTimer(Math.min(timeoutMs, WAIT_MS_MAX), () => over.resolve(NO_LIST));
+    : context.clock.setTimer(Math.min(timeoutMs, WAIT_MS_MAX), () => over.resolve(NO_LIST));
   client.endWait = over.resolve;
   client.line.watchOver(() => {
     client.isLeaving = true;
@@ -90,14 +69,14 @@ async function attempt(
   call: Call & { words: readonly string[] },
   blockingCall: BlockingCall,
 ): Promise<Reply | undefined> {
-  const { door, client } = call;
+  const { context, client } = call;
   for (const keys of byPartition(call, blockingCall.keys)) {
     const edit = blockingCall.edit(keys);
-    const drafted = await door.draft(client, placeOf(call, edit.keys)!, {
+    const drafted = await context.draft(client, placeOf(call, edit.keys)!, {
       ...draftOfEdit(edit),
       errand: { call, noteWords: (words) => call.words = words },
     });
-    if (!drafted.ok) return door.refusal(client, drafted, keys[0]);
+    if (!drafted.ok) return context.refusal(client, drafted, keys[0]);
     const { reply } = drafted;
     const isNothing = reply instanceof WrittenReply && reply.isNothing;
     if (!isNothing && reply !== null && reply !== NO_LIST) return reply;
@@ -106,12 +85,12 @@ async function attempt(
 }
 
 /** Splits keys into consecutive runs that share a partition. */
-function byPartition({ door }: Call, keys: readonly Key[]): Key[][] {
+function byPartition({ context }: Call, keys: readonly Key[]): Key[][] {
   const runs: Key[][] = [];
   for (const key of keys) {
     const last = runs.at(-1);
-    const partition = door.service.partitionOf(key);
-    if (last !== undefined && door.service.partitionOf(last[0]) === partition) last.push(key);
+    const partition = context.service.partitionOf(key);
+    if (last !== undefined && context.service.partitionOf(last[0]) === partition) last.push(key);
     else runs.push([key]);
   }
   return runs;

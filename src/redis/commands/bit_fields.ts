@@ -9,7 +9,8 @@ import type { Reply } from "../protocol/reply.ts";
 import { checkString, stringOf } from "../values.ts";
 import { bigIntegerOf } from "./arguments.ts";
 import { parseBitOffset } from "./bits.ts";
-import { type Call, type Command, CommandError, type ReadThenWrite, type Work } from "./command.ts";
+import type { Call, Command, ReadThenWrite, Work } from "./command.ts";
+import { CommandError } from "../command_error.ts";
 import { readOne } from "./reading.ts";
 
 const OVERFLOW_MODES = ["WRAP", "SAT", "FAIL"] as const;
@@ -164,7 +165,7 @@ function apply(bits: Bits, operation: Operation): Reply {
   return kind === "SET" ? before : after;
 }
 
-function bitField({ door, words }: Call): ReadThenWrite {
+function bitField({ context, words }: Call): ReadThenWrite {
   const key = words[1];
   const operations = parseOperations(words);
   // As in Redis, the string grows even for an operation that fails with an overflow.
@@ -175,7 +176,7 @@ function bitField({ door, words }: Call): ReadThenWrite {
     keys: [key],
     decide: ([record]) => {
       checkString(record);
-      if (length > door.service.valueSizeBytesMax) {
+      if (length > context.service.valueSizeBytesMax) {
         throw new CommandError(OPERATION_ERRORS["value-too-large"].text);
       }
       const bits = new Bits(stringOf(record) ?? "");

@@ -5,7 +5,8 @@ import type { Client } from "../client.ts";
 import { syntaxError } from "../errors.ts";
 import { ErrorReply, NO_LIST, OK, type Reply, TextReply } from "../protocol/reply.ts";
 import { integerOf } from "./arguments.ts";
-import { type Call, type Command, CommandError } from "./command.ts";
+import type { Call, Command } from "./command.ts";
+import { CommandError } from "../command_error.ts";
 import { checkedName } from "./connection.ts";
 import { redirectOf } from "./tracking.ts";
 
@@ -91,14 +92,14 @@ function isOfType(type: string): (client: Client) => boolean {
  * Returns the connections that the caller may see. A principal that is limited to prefixes sees
  * only its own.
  */
-function visibleClients({ client: { principal }, door }: Call): Client[] {
-  const all = [...door.clients()];
+function visibleClients({ client: { principal }, context }: Call): Client[] {
+  const all = [...context.clients()];
   if (principal?.prefixes === undefined) return all;
   return all.filter((other) => other.principal?.name === principal.name);
 }
 
 function list(call: Call): Reply {
-  const { door, words } = call;
+  const { context, words } = call;
   const [, filter, ...values] = words;
   let clients = visibleClients(call);
   switch (filter?.toUpperCase()) {
@@ -120,7 +121,7 @@ function list(call: Call): Reply {
     default:
       throw syntaxError();
   }
-  const nowMs = door.clock.monotonicMs();
+  const nowMs = context.clock.monotonicMs();
   return new TextReply(clients.map((one) => `${describe(one, nowMs)}\n`).join(""));
 }
 
@@ -266,7 +267,8 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     arity: 2,
     since: "6.2.0",
     summary: "Returns information about this connection.",
-    answer: ({ client, door }) => new TextReply(`${describe(client, door.clock.monotonicMs())}\n`),
+    answer: ({ client, context }) =>
+      new TextReply(`${describe(client, context.clock.monotonicMs())}\n`),
   },
   {
     ...BASE,

@@ -9,14 +9,15 @@ import { clusterIdOf, type Master } from "../directory.ts";
 import { failureReply } from "../errors.ts";
 import { MapReply, OK, type Reply, TextReply } from "../protocol/reply.ts";
 import { integerOf } from "./arguments.ts";
-import { type Call, type Command, CommandError } from "./command.ts";
+import type { Call, Command } from "./command.ts";
+import { CommandError } from "../command_error.ts";
 
 /** Offset of Redis's cluster bus port. Pontoon has no such port, but clients expect the field. */
 const BUS_PORT_DISTANCE = 10_000;
 
-async function masters({ door }: Call): Promise<Master[]> {
-  await door.directory.refresh();
-  return door.directory.masters();
+async function masters({ context }: Call): Promise<Master[]> {
+  await context.directory.refresh();
+  return context.directory.masters();
 }
 
 async function slots(call: Call): Promise<Reply> {
@@ -42,7 +43,7 @@ async function shards(call: Call): Promise<Reply> {
 }
 
 async function nodes(call: Call): Promise<Reply> {
-  const { nodeId, epoch } = call.door.service.cluster();
+  const { nodeId, epoch } = call.context.service.cluster();
   const lines = (await masters(call)).map((master) => {
     const { id, host, port, slots, isReachable } = master;
     const flags = master.nodeId === nodeId ? "myself,master" : "master";
@@ -56,7 +57,7 @@ async function nodes(call: Call): Promise<Reply> {
 
 async function info(call: Call): Promise<Reply> {
   const all = await masters(call);
-  const { epoch } = call.door.service.cluster();
+  const { epoch } = call.context.service.cluster();
   const assigned = all.flatMap(({ slots }) => slots)
     .reduce((sum, [first, last]) => sum + last - first + 1, 0);
   const fields = {
@@ -82,15 +83,19 @@ function slotIn(text: string): number {
 }
 
 /** Returns up to `limit` keys of a slot, among those that the client may see. */
-async function keysIn({ door, client }: Call, slot: number, limit: number): Promise<Key[] | Reply> {
-  const { routing } = door.service.cluster();
+async function keysIn(
+  { context, client }: Call,
+  slot: number,
+  limit: number,
+): Promise<Key[] | Reply> {
+  const { routing } = context.service.cluster();
   const own = routing.find(({ slots }) =>
     slots.some(([start, end]) => slot >= start && slot < end)
   );
   const found: Key[] = [];
-  if (own === undefined || !door.partitionsFor(client).includes(own.partition)) return found;
-  const service = door.serviceFor(client);
-  const options = door.optionsFor(client);
+  if (own === undefined || !context.partitionsFor(client).includes(own.partition)) return found;
+  const service = context.serviceFor(client);
+  const options = context.optionsFor(client);
   for (const range of allowedParts(client.principal, { start: "", end: undefined })) {
     let query: PageQuery | undefined = {
       ...range,
@@ -164,7 +169,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     name: "cluster|myid",
     arity: 2,
     summary: "Returns this node's ID.",
-    answer: ({ door }) => clusterIdOf(door.service.cluster().nodeId),
+    answer: ({ context }) => clusterIdOf(context.service.cluster().nodeId),
   },
   {
     ...BASE,

@@ -14,9 +14,9 @@ import type {
 import type { Lists } from "../../store/mod.ts";
 import type { Reply } from "../protocol/reply.ts";
 import type { Client, Queued } from "../client.ts";
-import type { Door } from "../door.ts";
+import type { RedisContext } from "../context.ts";
 import type { Draft } from "../execution/drafts.ts";
-import type { BlockingCall } from "../blocking/blocking_call.ts";
+import type { Waiter } from "../blocking/blocked_clients.ts";
 import type { Structures } from "../structures/structures.ts";
 
 /** Command flags as reported by COMMAND. Cluster-aware clients use `readonly` for routing. */
@@ -122,16 +122,36 @@ export interface Edit {
   /** Keys that the command declares. */
   readonly keys: readonly Key[];
   /**
-   * Executes the command. May be called several times. May throw {@linkcode CommandError}, but only
+   * Executes the command. May be called several times. May throw `CommandError`, but only
    * before changing anything.
    */
   run(structures: Structures, timeMs: PartitionTimeMs): Reply;
 }
 
+/** A parsed blocking command. */
+export interface BlockingCall extends Waiter {
+  /** Keys in the order in which they are tried. They may span partitions. */
+  readonly keys: readonly Key[];
+  /** Timeout; `Infinity` blocks indefinitely. */
+  readonly timeoutMs: number;
+  /** Whether the command stays blocked if a key receives a value of another type. */
+  readonly ignoresOtherTypes: boolean;
+  /**
+   * Returns the arguments with which a retry resumes at the current position. If omitted, they do
+   * not change.
+   */
+  words?(): readonly string[];
+  /**
+   * Builds one attempt on keys of one partition. Its reply is null or `NO_LIST` if no data is
+   * available.
+   */
+  edit(keys: readonly Key[]): Edit;
+}
+
 /** One invocation of a command: the client, the shared context and the arguments. */
 export interface Call {
   readonly client: Client;
-  readonly door: Door;
+  readonly context: RedisContext;
   /** The lowercase command name, followed by the arguments as received. */
   readonly words: readonly string[];
   /** Selected database. Defaults to 0. */
@@ -192,7 +212,7 @@ export type Command = Manner & {
   readonly after?: (call: Call) => void;
   /**
    * Handler to use outside transactions and scripts. It starts once the client's earlier commands
-   * have taken effect, and may throw {@linkcode CommandError}.
+   * have taken effect, and may throw `CommandError`.
    */
   readonly alone?: (call: Call) => Promise<Reply>;
   /** Blocking form of the command. It is not used in transactions, which never block. */
@@ -221,11 +241,6 @@ export interface CommandTable {
   named(name: string): Command | undefined;
   /** Returns whether the command has subcommands. */
   isContainer(name: string): boolean;
-}
-
-/** Failure of one command. The message is the error reply, including its code. */
-export class CommandError extends Error {
-  override name = "CommandError";
 }
 
 /** Returns the keys among a request's arguments. */

@@ -7,7 +7,8 @@ import { NO_AUTH, syntaxError, wrongArguments } from "../errors.ts";
 import { MapReply, OK, type Reply, type RespVersion, Status } from "../protocol/reply.ts";
 import { REDIS_VERSION } from "../version.ts";
 import { int64Of, integerOf } from "./arguments.ts";
-import { type Call, type Command, CommandError } from "./command.ts";
+import type { Call, Command } from "./command.ts";
+import { CommandError } from "../command_error.ts";
 
 /**
  * Valid client names. CLIENT LIST output is split on spaces and newlines, so names must contain
@@ -23,16 +24,16 @@ export function checkedName(name: string): string {
   );
 }
 
-function auth({ client, door, words }: Call): Reply {
+function auth({ client, context, words }: Call): Reply {
   if (words.length > 3) throw syntaxError();
   const [, first, second] = words;
-  if (second === undefined && !door.access.isGuarded()) {
+  if (second === undefined && !context.access.isGuarded()) {
     throw new CommandError(
       "ERR AUTH <password> called without any password configured for the default user. Are you sure " +
         "your configuration is correct?",
     );
   }
-  login(client, door, second === undefined ? undefined : first, second ?? first);
+  login(client, context, second === undefined ? undefined : first, second ?? first);
   return OK;
 }
 
@@ -57,7 +58,7 @@ function helloOptions(options: readonly string[]): HelloOptions {
   return wishes;
 }
 
-function hello({ client, door, words }: Call): Reply {
+function hello({ client, context, words }: Call): Reply {
   const [, version, ...options] = words;
   let resp: RespVersion | undefined;
   if (version !== undefined) {
@@ -70,8 +71,8 @@ function hello({ client, door, words }: Call): Reply {
     resp = version === "2" ? 2 : 3;
   }
   const { user, password, name } = helloOptions(options);
-  if (password !== undefined) login(client, door, user, password);
-  if (!isProven(client, door)) {
+  if (password !== undefined) login(client, context, user, password);
+  if (!isProven(client, context)) {
     throw new CommandError(
       `${
         NO_AUTH.split(" ")[0]
@@ -180,10 +181,10 @@ export const CONNECTION_COMMANDS: readonly Command[] = [
     immediate: true,
     since: "6.2.0",
     summary: "Resets the connection to its initial state.",
-    steps: ({ client, door }) => {
+    steps: ({ client, context }) => {
       client.reset();
-      door.channels.leave(client);
-      door.tracking.end(client);
+      context.channels.leave(client);
+      context.tracking.end(client);
       return new Status("RESET");
     },
   },

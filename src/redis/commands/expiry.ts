@@ -6,7 +6,8 @@ import type { Expiry, Key, RecordView, TouchOperation } from "../../store/types.
 import { syntaxError } from "../errors.ts";
 import type { Reply } from "../protocol/reply.ts";
 import { bigIntegerOf, INT64_MAX } from "./arguments.ts";
-import { type Call, type Command, CommandError, type Work } from "./command.ts";
+import type { Call, Command, Work } from "./command.ts";
+import { CommandError } from "../command_error.ts";
 import { readOne } from "./reading.ts";
 
 const SECOND_MS = 1000n;
@@ -57,9 +58,9 @@ function expiryAt(unit: ExpiryUnit, timeMs: bigint): Expiry {
 export function writtenExpiry(
   unit: ExpiryUnit,
   text: string,
-  { words, door }: Call,
+  { words, context }: Call,
 ): Expiry {
-  const timeMs = timeOf(unit, text, words[0], door.clock.wallMs());
+  const timeMs = timeOf(unit, text, words[0], context.clock.wallMs());
   if (timeMs <= 0n) throw invalid(words[0]);
   return expiryAt(unit, timeMs);
 }
@@ -118,10 +119,10 @@ function touch(operation: TouchOperation): Work {
 }
 
 function expire(unit: ExpiryUnit): (call: Call) => Work {
-  return ({ words, door }) => {
+  return ({ words, context }) => {
     const [name, key, time, ...options] = words;
     const conditions = conditionsOf(options);
-    const expiry = expiryAt(unit, timeOf(unit, time, name, door.clock.wallMs()));
+    const expiry = expiryAt(unit, timeOf(unit, time, name, context.clock.wallMs()));
     return touch({ kind: "touch", key, expiry, ...conditions });
   };
 }

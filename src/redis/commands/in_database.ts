@@ -5,7 +5,8 @@ import type { Key, TxnOperation } from "../../store/types.ts";
 import type { Queued } from "../client.ts";
 import { holdsKey, prefixOfDatabase } from "../databases.ts";
 import type { Structures } from "../structures/structures.ts";
-import { type Call, type Command, CommandError, type Edit, keysOf, type Work } from "./command.ts";
+import { type Call, type Command, type Edit, keysOf, type Work } from "./command.ts";
+import { CommandError } from "../command_error.ts";
 
 /** Cache of wrapped commands, by database and command. */
 const made = new Map<number, WeakMap<Command, Command>>();

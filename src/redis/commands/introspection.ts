@@ -3,7 +3,8 @@
 
 import { matcherOf } from "../patterns.ts";
 import { MapReply, type Reply, SetReply, Status } from "../protocol/reply.ts";
-import { type Call, type Command, CommandError, type CommandTable, keysOf } from "./command.ts";
+import { type Call, type Command, type CommandTable, keysOf } from "./command.ts";
+import { CommandError } from "../command_error.ts";
 import { Cost, spend } from "../budget.ts";
 
 /** ACL category of each command group whose name differs from the group's; null if it has none. */
@@ -208,14 +209,14 @@ function docsOf(table: CommandTable, name: string): [Reply, Reply][] {
   return [[name, new MapReply(fields)]];
 }
 
-function docs({ door: { commands }, words }: Call): Reply {
+function docs({ context: { commands }, words }: Call): Reply {
   const names = words.length > 1
     ? words.slice(1).map((name) => name.toLowerCase())
     : namesIn(commands);
   return new MapReply(names.flatMap((name) => docsOf(commands, name)));
 }
 
-function list({ door: { commands }, words }: Call): Reply {
+function list({ context: { commands }, words }: Call): Reply {
   const names = namesIn(commands).flatMap((name) =>
     commands.isContainer(name)
       ? [name, ...subcommandsOf(commands, name).map((command) => command.name)]
@@ -238,7 +239,7 @@ function list({ door: { commands }, words }: Call): Reply {
   }
 }
 
-function getKeys({ door: { commands }, words }: Call): Reply {
+function getKeys({ context: { commands }, words }: Call): Reply {
   const request = words.slice(1);
   const name = request[0].toLowerCase();
   const isContainer = commands.isContainer(name);
@@ -268,21 +269,21 @@ export const INTROSPECTION_COMMANDS: readonly Command[] = [
     name: "command",
     arity: -1,
     summary: "Returns details about all commands.",
-    answer: ({ door: { commands } }) => namesIn(commands).map((name) => infoOf(commands, name)),
+    answer: ({ context: { commands } }) => namesIn(commands).map((name) => infoOf(commands, name)),
   },
   {
     ...BASE,
     name: "command|count",
     arity: 2,
     summary: "Returns the number of commands.",
-    answer: ({ door: { commands } }) => namesIn(commands).length,
+    answer: ({ context: { commands } }) => namesIn(commands).length,
   },
   {
     ...BASE,
     name: "command|info",
     arity: -2,
     summary: "Returns details about the given commands.",
-    answer: ({ door: { commands }, words }) =>
+    answer: ({ context: { commands }, words }) =>
       (words.length > 1 ? words.slice(1) : namesIn(commands)).map((name) => infoOf(commands, name)),
   },
   {

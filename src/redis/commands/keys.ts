@@ -9,14 +9,8 @@ import { copyLongValue } from "../execution/long_values.ts";
 import { OK, Status } from "../protocol/reply.ts";
 import { commandValueOf, typeOf } from "../values.ts";
 import { integerOf } from "./arguments.ts";
-import {
-  type Call,
-  type Command,
-  CommandError,
-  type ReadThenWrite,
-  type SourceRecord,
-  type Work,
-} from "./command.ts";
+import type { Call, Command, ReadThenWrite, SourceRecord, Work } from "./command.ts";
+import { CommandError } from "../command_error.ts";
 import { databaseOf } from "./connection.ts";
 import { readMany, readOne } from "./reading.ts";
 

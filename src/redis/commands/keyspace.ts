@@ -16,7 +16,8 @@ import { matcherOf, prefixOf } from "../patterns.ts";
 import { OK, type Reply } from "../protocol/reply.ts";
 import { typeOf } from "../values.ts";
 import { integerOf } from "./arguments.ts";
-import { type Call, type Command, CommandError } from "./command.ts";
+import type { Call, Command } from "./command.ts";
+import { CommandError } from "../command_error.ts";
 import { TimeSlices } from "../../node/time_slices.ts";
 import { REPLY_TOO_LARGE } from "../budget.ts";
 import { measureReply } from "../protocol/reply_encoder.ts";
@@ -37,12 +38,12 @@ const ALL: PageQuery = {
 
 /** Reads one scan page. Throws `CommandError` if the read fails. */
 async function page(call: Call, partition: PartitionId, query: PageQuery): Promise<PageAnswer> {
-  const { door, client } = call;
-  const answer = await door.serviceFor(client).scanPage(
+  const { context, client } = call;
+  const answer = await context.serviceFor(client).scanPage(
     partition,
     query,
     undefined,
-    door.optionsFor(client),
+    context.optionsFor(client),
   );
   if (!answer.ok) throw new CommandError(failureReply(answer).text);
   return answer;
@@ -104,18 +105,18 @@ function scanWish(options: readonly string[]): ScanOptions {
 }
 
 async function scan(call: Call): Promise<Reply> {
-  const { door, client, words } = call;
+  const { context, client, words } = call;
   if (!CURSOR.test(words[1])) throw new CommandError("ERR invalid cursor");
   const { pattern, type, count } = scanWish(words.slice(2));
-  const partitions = door.partitionsFor(client);
+  const partitions = context.partitionsFor(client);
   const position = words[1] === "0"
     ? { partition: 0, after: undefined }
-    : door.cursors.find(client, words[1]);
+    : context.cursors.find(client, words[1]);
   if (position === undefined) throw new CommandError("ERR invalid cursor");
   const ranges = rangesOf(call, pattern);
   const nameOf = visible(call, pattern);
   const found: Key[] = [];
-  const slices = new TimeSlices(door.clock);
+  const slices = new TimeSlices(context.clock);
   // With a pattern, examine more keys than COUNT, because a round trip costs more than the extra
   // keys.
   let left = pattern === "*" ? count : Math.max(count, LOOKED_AT_MIN);
@@ -137,23 +138,23 @@ async function scan(call: Call): Promise<Reply> {
           if (name === undefined || type !== undefined && typeOf(record) !== type) continue;
           found.push(name);
           if (found.length === count && record !== records.at(-1)) {
-            return [door.cursors.keep(client, { partition, after: record.key }), found];
+            return [context.cursors.keep(client, { partition, after: record.key }), found];
           }
         }
         left -= Math.max(1, records.length);
         // A page can be empty and still have a resume position, if all the keys that it examined
         // have expired.
         if (resume !== undefined && left <= 0) {
-          return [door.cursors.keep(client, { partition, after: resume }), found];
+          return [context.cursors.keep(client, { partition, after: resume }), found];
         }
         query = resume === undefined ? undefined : pageAfter(query, resume);
       }
       if (left <= 0 && range.end !== undefined && range !== ranges.at(-1)) {
-        return [door.cursors.keep(client, { partition, after: range.end }), found];
+        return [context.cursors.keep(client, { partition, after: range.end }), found];
       }
     }
     if (left <= 0 && partition !== partitions.at(-1)) {
-      return [door.cursors.keep(client, { partition: partition + 1, after: undefined }), found];
+      return [context.cursors.keep(client, { partition: partition + 1, after: undefined }), found];
     }
   }
   return ["0", found];
@@ -167,7 +168,7 @@ async function* pagesOf(
   want: PageQuery["want"] = "keys",
 ): AsyncGenerator<PageAnswer> {
   // On the leader, page reads resolve without yielding to the event loop, so yield explicitly.
-  const slices = new TimeSlices(call.door.clock);
+  const slices = new TimeSlices(call.context.clock);
   for (const range of ranges) {
     let query: PageQuery | undefined = { ...ALL, ...range, want };
     while (query !== undefined) {
@@ -183,9 +184,9 @@ async function keys(call: Call): Promise<Reply> {
   const pattern = call.words[1];
   const nameOf = visible(call, pattern);
   const found: Key[] = [];
-  const slices = new TimeSlices(call.door.clock);
+  const slices = new TimeSlices(call.context.clock);
   let sizeBytes = 0;
-  for (const partition of call.door.partitionsFor(call.client)) {
+  for (const partition of call.context.partitionsFor(call.client)) {
     for await (const { records } of pagesOf(call, partition, rangesOf(call, pattern))) {
       for (const record of records) {
         if (slices.isOver) await slices.rest();
@@ -221,7 +222,7 @@ async function countIn(call: Call, partition: PartitionId): Promise<number> {
 
 async function dbsize(call: Call): Promise<Reply> {
   checkWholeDatabase(call);
-  const partitions = call.door.partitionsFor(call.client);
+  const partitions = call.context.partitionsFor(call.client);
   const counts = await Promise.all(partitions.map((partition) => countIn(call, partition)));
   return counts.reduce((sum, count) => sum + count, 0);
 }
@@ -244,7 +245,7 @@ async function randomIn(
   range: KeyRange,
 ): Promise<Key | undefined> {
   const one: PageQuery = { ...ALL, ...range, limit: 1 };
-  const random = () => call.door.random.float();
+  const random = () => call.context.random.float();
   const first = (await page(call, partition, one)).records[0]?.key;
   const last = (await page(call, partition, { ...one, reverse: true })).records[0]?.key;
   if (first === undefined || last === undefined || first === last) return first;
@@ -256,10 +257,10 @@ async function randomIn(
 async function randomkey(call: Call): Promise<Reply> {
   checkWholeDatabase(call);
   const ranges = rangesOf(call);
-  const places = call.door.partitionsFor(call.client)
+  const places = call.context.partitionsFor(call.client)
     .flatMap((partition) => ranges.map((range) => ({ partition, range })));
   while (places.length > 0) {
-    const [{ partition, range }] = places.splice(call.door.random.int(places.length), 1);
+    const [{ partition, range }] = places.splice(call.context.random.int(places.length), 1);
     const key = await randomIn(call, partition, range);
     if (key !== undefined) return key.slice(prefixOfDatabase(call.database ?? 0).length);
   }
@@ -268,7 +269,7 @@ async function randomkey(call: Call): Promise<Reply> {
 
 /** Handles FLUSHDB, and FLUSHALL, which deletes the keys of all databases. */
 async function flush(call: Call): Promise<Reply> {
-  const { door, client, words } = call;
+  const { context, client, words } = call;
   const option = words[1]?.toUpperCase();
   if (words.length > 2 || (option !== undefined && option !== "SYNC" && option !== "ASYNC")) {
     throw syntaxError();
@@ -277,8 +278,14 @@ async function flush(call: Call): Promise<Reply> {
   const ranges = words[0] === "flushall" ? [EVERYWHERE] : rangesOf(call);
   const outcome = new RequestOutcome();
   const failures = await Promise.all(
-    door.partitionsFor(client).map((partition) =>
-      clearPartition(door.serviceFor(client), partition, ranges, door.optionsFor(client), outcome)
+    context.partitionsFor(client).map((partition) =>
+      clearPartition(
+        context.serviceFor(client),
+        partition,
+        ranges,
+        context.optionsFor(client),
+        outcome,
+      )
     ),
   );
   const failure = failures.find((one) => one !== undefined);

@@ -3,19 +3,20 @@
 
 import { isLong } from "../../store/mod.ts";
 import type { RecordView } from "../../store/types.ts";
-import type { Door } from "../door.ts";
+import type { RedisContext } from "../context.ts";
 import { syntaxError } from "../errors.ts";
 import type { Reply } from "../protocol/reply.ts";
 import { structureOf } from "../structures/structures.ts";
 import { kindOf } from "../structures/structure.ts";
 import { stringOf } from "../values.ts";
 import { int64Of, integerFrom } from "./arguments.ts";
-import { type Command, CommandError } from "./command.ts";
+import type { Command } from "./command.ts";
+import { CommandError } from "../command_error.ts";
 import { readOne } from "./reading.ts";
 
 /** Maximum length of a string that Redis stores with the `embstr` encoding. */
 const EMBEDDED_LENGTH_MAX = 44;
-function encodingOf({ encodings }: Door, record: RecordView | undefined): Reply {
+function encodingOf({ encodings }: RedisContext, record: RecordView | undefined): Reply {
   const kind = record && kindOf(record.contentType);
   if (kind !== undefined) {
     return isLong(record!.value)
@@ -55,7 +56,7 @@ export const OBJECT_COMMANDS: readonly Command[] = [
     ...BASE,
     name: "object|encoding",
     summary: "Returns the encoding that Redis would use for the value.",
-    work: ({ door, words }) => readOne(words[1], (record) => encodingOf(door, record)),
+    work: ({ context, words }) => readOne(words[1], (record) => encodingOf(context, record)),
   },
   {
     ...BASE,

@@ -7,7 +7,8 @@ import type { Listening } from "../push/channels.ts";
 import type { Client } from "../client.ts";
 import { matcherOf, prefixOf } from "../patterns.ts";
 import { NOTHING, PushReply, type Reply } from "../protocol/reply.ts";
-import { type Call, type Command, CommandError } from "./command.ts";
+import type { Call, Command } from "./command.ts";
+import { CommandError } from "../command_error.ts";
 import { TimeSlices } from "../../node/time_slices.ts";
 import { replyWithinBudget } from "../budget.ts";
 
@@ -30,15 +31,15 @@ function countFor(client: Client, how: Listening): number {
 }
 
 function subscribing(how: Listening): (call: Call) => Promise<Reply> {
-  return async ({ client, door, words: [name, ...names] }) => {
+  return async ({ client, context, words: [name, ...names] }) => {
     if (!names.every((one) => maySubscribe(client.principal, one, how === "pattern"))) {
       throw new CommandError(NO_PERMISSION);
     }
-    const slices = new TimeSlices(door.clock);
+    const slices = new TimeSlices(context.clock);
     for (const one of names) {
       if (slices.isOver) await slices.rest();
-      door.channels.subscribe(client, how, one);
-      if (door.notifications.ready !== undefined) await door.notifications.ready;
+      context.channels.subscribe(client, how, one);
+      if (context.notifications.ready !== undefined) await context.notifications.ready;
       client.line.push(new PushReply([name, one, countFor(client, how)]));
     }
     return NOTHING;
@@ -46,12 +47,12 @@ function subscribing(how: Listening): (call: Call) => Promise<Reply> {
 }
 
 function unsubscribing(how: Listening): (call: Call) => Promise<Reply> {
-  return async ({ client, door, words: [name, ...given] }) => {
-    const slices = new TimeSlices(door.clock);
+  return async ({ client, context, words: [name, ...given] }) => {
+    const slices = new TimeSlices(context.clock);
     const names = given.length > 0 ? given : [...client.listening[how]];
     for (const one of names) {
       if (slices.isOver) await slices.rest();
-      door.channels.unsubscribe(client, how, one);
+      context.channels.unsubscribe(client, how, one);
       client.line.push(new PushReply([name, one, countFor(client, how)]));
     }
     if (names.length === 0) client.line.push(new PushReply([name, null, countFor(client, how)]));
@@ -66,11 +67,12 @@ function unsubscribing(how: Listening): (call: Call) => Promise<Reply> {
 function publishing(
   isShard: boolean,
 ): Pick<Command, "after" | "alone"> & { answer(call: Call): Reply } {
-  const publish = ({ door, words }: Call) => door.channels.publish(isShard, words[1], words[2]);
+  const publish = ({ context, words }: Call) =>
+    context.channels.publish(isShard, words[1], words[2]);
   return {
-    answer: ({ client, door, words }) => {
+    answer: ({ client, context, words }) => {
       checkPublisher(client, words[1]);
-      return door.channels.listeners(isShard, words[1]);
+      return context.channels.listeners(isShard, words[1]);
     },
     after: (call) => void publish(call),
     alone: (call) => {
@@ -81,8 +83,8 @@ function publishing(
 }
 
 /** Returns the channels or patterns in use on any node that the client may know of. */
-async function visibleNames({ client, door }: Call, how: Listening): Promise<string[]> {
-  return (await door.channels.names(how))
+async function visibleNames({ client, context }: Call, how: Listening): Promise<string[]> {
+  return (await context.channels.names(how))
     .filter((name) => ownsName(client.principal, how === "pattern" ? prefixOf(name) : name));
 }
 
@@ -94,8 +96,8 @@ function channelsNamed(how: Listening): (call: Call) => Promise<Reply> {
 }
 
 function counts(how: Listening): (call: Call) => Promise<Reply> {
-  return async ({ client, door, words: [, ...names] }) => {
-    const found = await door.channels.counts(how, names);
+  return async ({ client, context, words: [, ...names] }) => {
+    const found = await context.channels.counts(how, names);
     return names.flatMap((name, i) => [name, ownsName(client.principal, name) ? found[i] : 0]);
   };
 }

@@ -5,7 +5,8 @@ import type { Key, PartitionTimeMs, RecordView, TxnOperationResult } from "../..
 import type { Reply } from "../protocol/reply.ts";
 import type { KeptStructures } from "../structures/kept_structures.ts";
 import { heldIn, sizeBytesIn, type Structures, textIn } from "../structures/structures.ts";
-import { CommandError, type Edit, type Work } from "./command.ts";
+import type { Edit, Work } from "./command.ts";
+import { CommandError } from "../command_error.ts";
 
 const VALUE_LOST = "UNKNOWN The value that this command read was lost in a failover; " +
   "the commands around it were applied";

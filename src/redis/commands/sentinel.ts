@@ -7,9 +7,10 @@
 
 import type { NodeId } from "../../base/ids.ts";
 import { clusterIdOf, parseAddress } from "../directory.ts";
-import type { Door } from "../door.ts";
+import type { RedisContext } from "../context.ts";
 import { MapReply, NO_LIST, type Reply, Status } from "../protocol/reply.ts";
-import { type Call, type Command, CommandError } from "./command.ts";
+import type { Call, Command } from "./command.ts";
+import { CommandError } from "../command_error.ts";
 
 /** The name that SENTINEL MASTERS lists: Sentinel's usual one. Other commands accept any name. */
 const MASTER_NAME = "mymaster";
@@ -20,15 +21,15 @@ interface Endpoint {
 }
 
 /** Replaces a wildcard host, which no client can connect to, by that of the node's HTTP API. */
-function connectable(door: Door, nodeId: NodeId, { host, port }: Endpoint): Endpoint {
+function connectable(context: RedisContext, nodeId: NodeId, { host, port }: Endpoint): Endpoint {
   if (host !== "0.0.0.0" && host !== "::") return { host, port };
-  const member = door.service.cluster().members.find((one) => one.nodeId === nodeId);
+  const member = context.service.cluster().members.find((one) => one.nodeId === nodeId);
   return { host: member === undefined ? host : parseAddress(member.http).host, port };
 }
 
-function ownEndpoint({ door, client }: Call): Endpoint {
-  const address = parseAddress(door.advertisedAddress ?? client.local);
-  return connectable(door, door.service.cluster().nodeId, address);
+function ownEndpoint({ context, client }: Call): Endpoint {
+  const address = parseAddress(context.advertisedAddress ?? client.local);
+  return connectable(context, context.service.cluster().nodeId, address);
 }
 
 interface Health {
@@ -39,7 +40,7 @@ interface Health {
   readonly isUp: boolean;
 }
 
-function checkHealth({ service }: Door): Health {
+function checkHealth({ service }: RedisContext): Health {
   const members = service.cluster().members.filter(({ state }) => state !== "drained");
   const reachableCount = members.filter(({ reachable }) => reachable).length;
   const quorum = Math.floor(members.length / 2) + 1;
@@ -54,8 +55,8 @@ function describe(fields: Readonly<Record<string, string | number>>): Reply {
 
 function describeMaster(call: Call, name: string): Reply {
   const { host, port } = ownEndpoint(call);
-  const { nodeId, epoch } = call.door.service.cluster();
-  const { memberCount, quorum, isUp } = checkHealth(call.door);
+  const { nodeId, epoch } = call.context.service.cluster();
+  const { memberCount, quorum, isUp } = checkHealth(call.context);
   return describe({
     name,
     ip: host,
@@ -71,7 +72,7 @@ function describeMaster(call: Call, name: string): Reply {
 }
 
 function masterAddress(call: Call): Reply {
-  if (!checkHealth(call.door).isUp) return NO_LIST;
+  if (!checkHealth(call.context).isUp) return NO_LIST;
   const { host, port } = ownEndpoint(call);
   return [host, String(port)];
 }
@@ -80,18 +81,18 @@ function masterAddress(call: Call): Reply {
  * Lists the other nodes by their cluster-mode ports, which appear in node reports and also serve
  * SENTINEL.
  */
-async function otherSentinels({ door }: Call): Promise<Reply> {
-  await door.directory.refresh();
-  const { nodeId } = door.service.cluster();
-  return door.directory.masters().filter((node) => node.nodeId !== nodeId).map((node) => {
-    const { host, port } = connectable(door, node.nodeId, node);
+async function otherSentinels({ context }: Call): Promise<Reply> {
+  await context.directory.refresh();
+  const { nodeId } = context.service.cluster();
+  return context.directory.masters().filter((node) => node.nodeId !== nodeId).map((node) => {
+    const { host, port } = connectable(context, node.nodeId, node);
     const flags = node.isReachable ? "sentinel" : "s_down,sentinel,disconnected";
     return describe({ name: node.id, ip: host, port, runid: node.id, flags });
   });
 }
 
-function checkQuorum({ door }: Call): Reply {
-  const { reachableCount, isUp } = checkHealth(door);
+function checkQuorum({ context }: Call): Reply {
+  const { reachableCount, isUp } = checkHealth(context);
   const usable = `${reachableCount} usable Sentinels.`;
   if (isUp) return new Status(`OK ${usable} Quorum and failover authorization can be reached`);
   throw new CommandError(`NOQUORUM ${usable} This node does not reach a majority of the nodes`);
@@ -153,6 +154,6 @@ export const SENTINEL_COMMANDS: readonly Command[] = [
     arity: 2,
     since: "6.2.0",
     summary: "Returns this node's ID.",
-    answer: ({ door }) => clusterIdOf(door.service.cluster().nodeId),
+    answer: ({ context }) => clusterIdOf(context.service.cluster().nodeId),
   },
 ];

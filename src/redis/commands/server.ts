@@ -4,7 +4,7 @@
 import { allowsKey } from "../../auth/mod.ts";
 import { REDIS_CLIENTS_MAX } from "../../base/limits.ts";
 import type { Client } from "../client.ts";
-import type { Door } from "../door.ts";
+import type { RedisContext } from "../context.ts";
 import { DATABASES, prefixOfDatabase } from "../databases.ts";
 import { syntaxError, wrongArguments } from "../errors.ts";
 import { eventFlagsOf } from "../push/notifications.ts";
@@ -12,7 +12,8 @@ import { MapReply, OK, type Reply, Status, TextReply } from "../protocol/reply.t
 import { matcherOf } from "../patterns.ts";
 import { REDIS_VERSION } from "../version.ts";
 import { integerOf } from "./arguments.ts";
-import { type Call, type Command, CommandError } from "./command.ts";
+import type { Call, Command } from "./command.ts";
+import { CommandError } from "../command_error.ts";
 
 type Fields = Readonly<Record<string, string | number>>;
 
@@ -24,7 +25,7 @@ function humanSize(bytes: number): string {
   return unit === 0 ? `${bytes}B` : `${bytes.toFixed(2)}${units[unit]}`;
 }
 
-function memoryFields({ memoryBytes, service, tally }: Door): Fields {
+function memoryFields({ memoryBytes, service, tally }: RedisContext): Fields {
   const used = memoryBytes() ?? 0;
   const most = Math.floor(service.figures().memory.maxBytes ?? 0);
   tally.peakBytes = Math.max(tally.peakBytes, used);
@@ -43,7 +44,7 @@ function memoryFields({ memoryBytes, service, tally }: Door): Fields {
 }
 
 /** Lists the databases that the client may read in full, as DBSIZE requires. */
-function keyspaceFields({ keyCounts }: Door, { principal }: Client): Fields {
+function keyspaceFields({ keyCounts }: RedisContext, { principal }: Client): Fields {
   const fields: Record<string, string> = {};
   if (principal?.roles.has("read") === false) return fields;
   keyCounts.all.forEach((keys, database) => {
@@ -53,7 +54,7 @@ function keyspaceFields({ keyCounts }: Door, { principal }: Client): Fields {
   return fields;
 }
 
-function statsFields({ channels, clock, tally, tracking }: Door): Fields {
+function statsFields({ channels, clock, tally, tracking }: RedisContext): Fields {
   const { connections, commands, readBytes, writtenBytes, hits, misses } = tally.counts;
   const perSecond = tally.perSecond(clock.monotonicMs());
   return {
@@ -75,7 +76,7 @@ function statsFields({ channels, clock, tally, tracking }: Door): Fields {
 }
 
 /** INFO sections by name, in Redis's order. */
-const SECTIONS: Readonly<Record<string, (door: Door, client: Client) => Fields>> = {
+const SECTIONS: Readonly<Record<string, (context: RedisContext, client: Client) => Fields>> = {
   Server: ({ clock, service, startedMs, port }) => ({
     redis_version: REDIS_VERSION,
     redis_mode: "cluster",
@@ -87,8 +88,8 @@ const SECTIONS: Readonly<Record<string, (door: Door, client: Client) => Fields>>
     uptime_in_seconds: Math.floor((clock.monotonicMs() - startedMs) / 1000),
     uptime_in_days: Math.floor((clock.monotonicMs() - startedMs) / 86_400_000),
   }),
-  Clients: (door) => {
-    const clients = [...door.clients()];
+  Clients: (context) => {
+    const clients = [...context.clients()];
     return {
       connected_clients: clients.length,
       maxclients: REDIS_CLIENTS_MAX,
@@ -121,13 +122,13 @@ const SECTIONS: Readonly<Record<string, (door: Door, client: Client) => Fields>>
 
 const ALL_SECTIONS: ReadonlySet<string> = new Set(["all", "default", "everything"]);
 
-function info({ client, door, words }: Call): Reply {
+function info({ client, context, words }: Call): Reply {
   const wanted = new Set(words.slice(1).map((name) => name.toLowerCase()));
   const all = wanted.size === 0 || [...wanted].some((name) => ALL_SECTIONS.has(name));
   const parts: string[] = [];
   for (const [name, fieldsOf] of Object.entries(SECTIONS)) {
     if (!all && !wanted.has(name.toLowerCase())) continue;
-    const lines = Object.entries(fieldsOf(door, client)).map(([field, value]) =>
+    const lines = Object.entries(fieldsOf(context, client)).map(([field, value]) =>
       `${field}:${value}\r\n`
     );
     parts.push(`# ${name}\r\n${lines.join("")}`);
@@ -139,7 +140,7 @@ function info({ client, door, words }: Call): Reply {
  * Returns the settings that CONFIG GET exposes. Client libraries read them to detect server
  * behaviour.
  */
-function settingsOf({ encodings, notifications, port, service }: Door): Fields {
+function settingsOf({ encodings, notifications, port, service }: RedisContext): Fields {
   return {
     ...encodings.settings(),
     appendfsync: "always",
@@ -157,10 +158,10 @@ function settingsOf({ encodings, notifications, port, service }: Door): Fields {
   };
 }
 
-function configGet({ door, words }: Call): Reply {
+function configGet({ context, words }: Call): Reply {
   const matchers = words.slice(1).map((pattern) => matcherOf(pattern.toLowerCase()));
   return new MapReply(
-    Object.entries(settingsOf(door))
+    Object.entries(settingsOf(context))
       .filter(([name]) => matchers.some((matches) => matches(name)))
       .map(([name, value]) => [name, String(value)]),
   );
@@ -170,8 +171,8 @@ function configGet({ door, words }: Call): Reply {
  * Handles CONFIG SET. Only notification flags and encoding thresholds can change. Any other setting
  * is accepted only with its current value, because it comes from the node's flags.
  */
-function configSet({ door, words }: Call): Reply {
-  const settings = settingsOf(door);
+function configSet({ context, words }: Call): Reply {
+  const settings = settingsOf(context);
   if (words.length % 2 === 0) throw wrongArguments("config|set");
   for (let at = 1; at < words.length; at += 2) {
     const name = words[at].toLowerCase();
@@ -188,11 +189,11 @@ function configSet({ door, words }: Call): Reply {
             "character. Use 'Ag$lshzxeKEtmdn'.",
         );
       }
-      door.notifications.set(flags);
+      context.notifications.set(flags);
       continue;
     }
     if (String(settings[name]) === words[at + 1].toLowerCase()) continue;
-    if (door.encodings.set(name, words[at + 1])) continue;
+    if (context.encodings.set(name, words[at + 1])) continue;
     throw new CommandError(
       `ERR CONFIG SET failed (possibly related to argument '${name}') - can't set immutable config`,
     );
@@ -200,8 +201,8 @@ function configSet({ door, words }: Call): Reply {
   return OK;
 }
 
-function time({ door }: Call): Reply {
-  const micros = Math.floor(door.clock.wallMs() * 1000);
+function time({ context }: Call): Reply {
+  const micros = Math.floor(context.clock.wallMs() * 1000);
   return [String(Math.floor(micros / 1_000_000)), String(micros % 1_000_000)];
 }
 
@@ -209,10 +210,10 @@ function time({ door }: Call): Reply {
  * Handles WAIT without blocking, because a write is durable on a majority before it is
  * acknowledged.
  */
-function wait({ door, words }: Call): Reply {
+function wait({ context, words }: Call): Reply {
   integerOf(words[1]);
   if (integerOf(words[2]) < 0) throw new CommandError("ERR timeout is negative");
-  const copies = door.service.cluster().routing.map(({ replicas }) => replicas.length);
+  const copies = context.service.cluster().routing.map(({ replicas }) => replicas.length);
   return copies.length === 0 ? 0 : Math.floor(Math.min(...copies) / 2);
 }
 
@@ -226,7 +227,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     summary: "Returns information and statistics about this node.",
     answer: info,
     alone: async (call) => {
-      await call.door.keyCounts.count();
+      await call.context.keyCounts.count();
       return info(call);
     },
   },
@@ -255,8 +256,8 @@ export const SERVER_COMMANDS: readonly Command[] = [
     flags: ["admin", "noscript", ...BASE.flags],
     since: "2.0.0",
     summary: "Resets the statistics.",
-    answer: ({ door }) => {
-      door.tally.reset(door.clock.monotonicMs());
+    answer: ({ context }) => {
+      context.tally.reset(context.clock.monotonicMs());
       return OK;
     },
   },
@@ -321,7 +322,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     arity: 1,
     flags: ["fast", ...BASE.flags],
     summary: "Returns the current Unix time: acknowledged writes are always on disk.",
-    answer: ({ door }) => Math.floor(door.clock.wallMs() / 1000),
+    answer: ({ context }) => Math.floor(context.clock.wallMs() / 1000),
   },
   {
     ...BASE,

@@ -7,7 +7,8 @@ import { syntaxError } from "../errors.ts";
 import { MapReply, OK, type Reply, SetReply } from "../protocol/reply.ts";
 import type { TrackingOptions } from "../push/tracking.ts";
 import { integerOf } from "./arguments.ts";
-import { type Call, type Command, CommandError } from "./command.ts";
+import type { Call, Command } from "./command.ts";
+import { CommandError } from "../command_error.ts";
 import { REDIS_TRACKED_PREFIXES_MAX } from "../../base/limits.ts";
 
 const OTHER_MODE = "before disabling tracking for this client, and then re-enabling it with a " +
@@ -23,7 +24,7 @@ interface GivenOptions {
 }
 
 /** Parses the options of CLIENT TRACKING. Throws `CommandError`. */
-function parseOptions({ client, door, words }: Call): GivenOptions {
+function parseOptions({ client, context, words }: Call): GivenOptions {
   let redirect: number | undefined;
   let isBroadcast = false;
   let noLoop = false;
@@ -36,7 +37,7 @@ function parseOptions({ client, door, words }: Call): GivenOptions {
         throw new CommandError("ERR A client can only redirect to a single other client");
       }
       redirect = integerOf(words[++i]);
-      if (door.tracking.redirectTarget(client, redirect) === undefined) {
+      if (context.tracking.redirectTarget(client, redirect) === undefined) {
         throw new CommandError("ERR The client ID you want redirect to does not exist");
       }
     } else if (option === "BCAST") isBroadcast = true;
@@ -116,12 +117,12 @@ function addPrefix(
 }
 
 async function track(call: Call): Promise<Reply> {
-  const { client, door, words } = call;
+  const { client, context, words } = call;
   const mode = words[1].toUpperCase();
   if (mode !== "ON" && mode !== "OFF") throw syntaxError();
   const given = parseOptions(call);
-  if (mode === "OFF") door.tracking.end(client);
-  else await door.tracking.begin(client, combineOptions(client, given));
+  if (mode === "OFF") context.tracking.end(client);
+  else await context.tracking.begin(client, combineOptions(client, given));
   return OK;
 }
 

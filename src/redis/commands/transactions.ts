@@ -6,7 +6,8 @@ import type { Client, Queued, Transaction } from "../client.ts";
 import { prefixOfDatabase } from "../databases.ts";
 import { OK, type Reply } from "../protocol/reply.ts";
 import { executionOf, sightsOf } from "../execution/transaction.ts";
-import { type Call, type Command, CommandError, type PlainManner } from "./command.ts";
+import type { Call, Command, PlainManner } from "./command.ts";
+import { CommandError } from "../command_error.ts";
 import { databaseOf } from "./connection.ts";
 
 /**

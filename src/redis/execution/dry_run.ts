@@ -36,15 +36,15 @@ import type {
 } from "../../store/types.ts";
 import type { LogIndex } from "../../base/ids.ts";
 import type { Basis } from "./basis.ts";
-import {
-  type Call,
-  type Command,
-  CommandError,
-  type Edit,
-  type ReadThenWrite,
-  type SourceRecord,
-  type Work,
+import type {
+  Call,
+  Command,
+  Edit,
+  ReadThenWrite,
+  SourceRecord,
+  Work,
 } from "../commands/command.ts";
+import { CommandError } from "../command_error.ts";
 import { TOO_LONG_HERE, WRONG_TYPE } from "../errors.ts";
 import { hasEffect, sizeBytesOf } from "./answers.ts";
 import { copyLongValue } from "./long_values.ts";

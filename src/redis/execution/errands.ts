@@ -12,11 +12,11 @@ import { REDIS_ERRAND_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import type { Failure, RequestOptions } from "../../node/service.ts";
 import type { Key } from "../../store/types.ts";
 import type { Principal, Role } from "../../auth/mod.ts";
-import { Client, type Sight } from "../client.ts";
+import { Client, NO_LINE, type Sight } from "../client.ts";
 import type { Call, PlainManner } from "../commands/command.ts";
 import { inDatabase } from "../commands/in_database.ts";
 import { spelledOut } from "../commands/scripting.ts";
-import type { Door } from "../door.ts";
+import type { RedisContext } from "../context.ts";
 import { ErrorReply, NO_LIST, WrittenReply } from "../protocol/reply.ts";
 import { errorReply } from "../replies.ts";
 import {
@@ -78,7 +78,7 @@ function readHead<Head>(reader: BytesReader): Head {
 }
 
 function requestOf({ call, queued, watched }: Errand): Uint8Array {
-  const { client: { id, resp, principal }, door, words, database } = call;
+  const { client: { id, resp, principal }, context, words, database } = call;
   const commands = queued ?? [{ words, database }];
   const writer = writeHead({
     id,
@@ -88,7 +88,7 @@ function requestOf({ call, queued, watched }: Errand): Uint8Array {
     watched: watched && [...watched],
   });
   for (const { words } of commands) {
-    const sent = spelledOut(door, words);
+    const sent = spelledOut(context, words);
     writer.u32(sent.length);
     for (const word of sent) writer.u32(word.length).latin1(word);
   }
@@ -116,33 +116,23 @@ export async function send(
   return { ok: true, reply };
 }
 
-/**
- * Stub connection of a forwarded command. The client's real connection is on the forwarding node.
- */
-const NO_LINE = { push: () => {}, watchOver: () => {}, cut: () => {} };
-
-/**
- * Returns whether another node forwarded the command. It is not forwarded again, which prevents
- * loops.
- */
-export function isForwarded({ call }: Errand): boolean {
-  return call.client.line === NO_LINE;
-}
-
 /** Executes a request that another node has forwarded, and returns the encoded response. */
-export async function carryOutErrand(door: Door, request: Uint8Array): Promise<Uint8Array> {
+export async function carryOutErrand(
+  context: RedisContext,
+  request: Uint8Array,
+): Promise<Uint8Array> {
   const reader = new BytesReader(request);
   const { id, resp, holder: principal, databases, watched } = readHead<RequestHead>(reader);
-  const client = new Client(id, "", "", false, door.clock.monotonicMs(), NO_LINE);
+  const client = new Client(id, "", "", false, context.clock.monotonicMs(), NO_LINE);
   client.resp = resp;
   client.principal = principal && { ...principal, roles: new Set(principal.roles) };
   const commands = databases.map((database) => {
     const words = Array.from({ length: reader.u32() }, () => reader.latin1(reader.u32()));
-    const named = door.commands.named(words[0])!;
+    const named = context.commands.named(words[0])!;
     return inDatabase(database, { command: named.variant?.(words) ?? named, words });
   });
   const [{ command, words, database }] = commands;
-  const call: Call = { client, door, words, database };
+  const call: Call = { client, context, words, database };
   if (watched !== undefined) {
     return answerOf(client, await carryOut(call, executionOf(call, commands, new Map(watched))));
   }
@@ -156,7 +146,7 @@ export async function carryOutErrand(door: Door, request: Uint8Array): Promise<U
 }
 
 async function carryOut(call: Call, manner: PlainManner): Promise<Drafted> {
-  const { pacer } = call.door.scripts;
+  const { pacer } = call.context.scripts;
   try {
     if ("steps" in manner) return { ok: true, reply: await manner.steps(call) };
     const draft = "work" in manner
@@ -166,7 +156,7 @@ async function carryOut(call: Call, manner: PlainManner): Promise<Drafted> {
       : await located(await draftOf(manner as Drafting, call), pacer);
     const place = placeOf(call, draft.keys);
     if (place === undefined) return { ok: true, reply: await replyAlone(draft, pacer) };
-    return await call.door.draft(call.client, place, draft);
+    return await call.context.draft(call.client, place, draft);
   } catch (error) {
     return { ok: true, reply: errorReply(error) };
   }

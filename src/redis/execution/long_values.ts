@@ -14,7 +14,7 @@ import {
   wholeValue,
 } from "../../store/mod.ts";
 import type { EditOperation, ItemsPosition, Key, RecordView } from "../../store/types.ts";
-import { CommandError, type SourceRecord } from "../commands/command.ts";
+import { CommandError } from "../command_error.ts";
 import { type KeyspaceOptions, persist } from "./answers.ts";
 
 export const TOO_LARGE_TO_COPY =
@@ -27,7 +27,7 @@ export const TOO_LARGE_TO_COPY =
  */
 export function copyLongValue(
   key: Key,
-  { contentType, expiry }: SourceRecord,
+  { contentType, expiry }: Pick<EditOperation, "contentType" | "expiry">,
   lists: Lists,
 ): EditOperation {
   const pieces: Uint8Array[] = [];

@@ -55,7 +55,6 @@ import { Basis } from "./basis.ts";
 import { recordOf } from "../commands/reading.ts";
 import { CROSS_PARTITION } from "../errors.ts";
 import { type Done, isOwnFault } from "./answers.ts";
-import { isForwarded } from "./errands.ts";
 import { LeaderClock } from "./leader_clock.ts";
 import type { FetchedItems } from "./long_values.ts";
 import type { Keyspace } from "./keyspace.ts";
@@ -405,7 +404,7 @@ class Lane {
     const { keyspace, send } = this.#options;
     if (keyspace.hasApplied(record)) return "changed";
     if (tried.count > 1) return tried;
-    if (send !== undefined && errand !== undefined && !isForwarded(errand)) {
+    if (send !== undefined && errand !== undefined && !errand.call.client.isForwarded) {
       return { count: 1, sendTo: keyspace.homeOf(record.key) };
     }
     items.delete(record.key);

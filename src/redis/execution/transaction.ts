@@ -16,11 +16,11 @@ import type { Queued, Sight } from "../client.ts";
 import {
   type Call,
   type Command,
-  CommandError,
   keysOf,
   type PlainManner,
   type Work,
 } from "../commands/command.ts";
+import { CommandError } from "../command_error.ts";
 import { recordOf } from "../commands/reading.ts";
 import { type Draft, draftOf, located, replyAlone } from "./drafts.ts";
 import { CROSS_PARTITION, CROSS_SLOT } from "../errors.ts";
@@ -55,10 +55,10 @@ export function checkSlots(keys: readonly Key[]): void {
  * Returns the partition of the keys, `SEVERAL` if they span partitions, or undefined if there are
  * no keys. In cluster mode, throws `CommandError` instead of returning `SEVERAL`.
  */
-export function placeOf({ client, door }: Call, keys: Iterable<Key>): PartitionId | undefined {
+export function placeOf({ client, context }: Call, keys: Iterable<Key>): PartitionId | undefined {
   let partition: PartitionId | undefined;
   for (const key of keys) {
-    const own = door.service.partitionOf(key);
+    const own = context.service.partitionOf(key);
     if (own === (partition ??= own)) continue;
     if (client.isStrict) throw new CommandError(CROSS_PARTITION);
     return SEVERAL;
@@ -71,13 +71,13 @@ export function placeOf({ client, door }: Call, keys: Iterable<Key>): PartitionI
  * fails.
  */
 export async function sightsOf(call: Call, keys: readonly Key[]): Promise<Map<Key, Sight>> {
-  const { door, client } = call;
-  const byPartition = Map.groupBy(keys, (key) => door.service.partitionOf(key));
+  const { context, client } = call;
+  const byPartition = Map.groupBy(keys, (key) => context.service.partitionOf(key));
   const sights = new Map<Key, Sight>();
   await Promise.all(Array.from(byPartition, async ([partition, own]) => {
     const looks = own.map((key) => ({ kind: "get", key }) as const);
-    const outcome = await door.submit(client, partition, looks);
-    if (!outcome.ok) throw new CommandError(door.refusal(client, outcome, own[0]).text);
+    const outcome = await context.submit(client, partition, looks);
+    if (!outcome.ok) throw new CommandError(context.refusal(client, outcome, own[0]).text);
     const { results, appliedIndex: seenAt } = outcome;
     own.forEach((key, i) => {
       sights.set(key, { revision: recordOf(results[i])?.revision ?? 0, seenAt });
@@ -126,7 +126,7 @@ function stepOf(call: Call, { command, words }: Queued): Step | Promise<Step> {
     }
     if ("work" in command) {
       const work = command.work(own);
-      const fault = tooLong(work, call.door.service.valueSizeBytesMax);
+      const fault = tooLong(work, call.context.service.valueSizeBytesMax);
       if (fault !== undefined) return { reply: fault };
       return { work, keys: [], tryOut: (dryRun) => dryRun.run(work) };
     }
@@ -135,7 +135,7 @@ function stepOf(call: Call, { command, words }: Queued): Step | Promise<Step> {
       "multi-step commands run separately, and EXEC is never queued",
     );
     const draft = draftOf(command, own);
-    const { pacer } = call.door.scripts;
+    const { pacer } = call.context.scripts;
     const step = draft instanceof Promise
       ? draft.then((ready) => located(ready, pacer))
       : located(draft, pacer);
@@ -235,11 +235,11 @@ function revisionsOf(watched: Watched): ReadonlyMap<Key, Revision> {
  * key was written after `seenAt`, or if the watch history cannot rule that out.
  */
 async function stillAbsent(
-  { door, client }: Call,
+  { context, client }: Call,
   key: Key,
   seenAt: LogIndex,
 ): Promise<TxnCompare | undefined> {
-  const service = door.serviceFor(client);
+  const service = context.serviceFor(client);
   const partition = service.partitionOf(key);
   const revision: number = seenAt; // a revision is the log index of the change
   let position: WatchPosition = { revision, subIndex: WHOLE_REVISION };
@@ -305,7 +305,7 @@ async function executeInParts(
   const committed = new CommittedReplies(queued.length);
   for (const reply of begun) committed.add(reply);
   const { replies } = committed;
-  const slices = new TimeSlices(call.door.clock);
+  const slices = new TimeSlices(call.context.clock);
   while (replies.length < queued.length) {
     if (slices.isOver) await slices.rest();
     const at = replies.length;
@@ -342,7 +342,7 @@ async function executeTogether(
 ): Promise<Reply> {
   const draft = await draftOfAll(call, queued, stepsOf(call, queued), watched);
   const place = placeOf(call, draft.keys);
-  if (place === undefined) return await replyAlone(draft, call.door.scripts.pacer);
-  const drafted = await call.door.draft(call.client, place, draft);
-  return drafted.ok ? drafted.reply : call.door.refusal(call.client, drafted, draft.keys[0]);
+  if (place === undefined) return await replyAlone(draft, call.context.scripts.pacer);
+  const drafted = await call.context.draft(call.client, place, draft);
+  return drafted.ok ? drafted.reply : call.context.refusal(call.client, drafted, draft.keys[0]);
 }

@@ -13,7 +13,7 @@ import {
   REDIS_PATTERNS_SIZE_BYTES_MAX,
   REDIS_WORK_UNITS_MAX,
 } from "../../base/limits.ts";
-import { CommandError } from "../commands/command.ts";
+import { CommandError } from "../command_error.ts";
 
 /** Kind of subscription: SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE. */
 export type Listening = "channel" | "pattern" | "shard";

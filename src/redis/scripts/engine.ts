@@ -267,7 +267,7 @@ export class Engine {
     } catch (error) {
       if (typeof error === "number" || error instanceof LimitExceeded) throw error;
       this.#end = error;
-      reply = new ErrorReply("ERR the script has ended");
+      reply = new ErrorReply("ERR the script was aborted");
     }
     lua.deadline?.check();
     pushReply(lua, state, reply, this.#resp);

@@ -2,7 +2,7 @@
 
 import { bytesFromLatin1, hexFromBytes } from "../../base/bytes.ts";
 import type { Digest, Log } from "../../platform/ports.ts";
-import { CommandError } from "../commands/command.ts";
+import { CommandError } from "../command_error.ts";
 import { Engine } from "./engine.ts";
 import { Deadline, type DeadlineOptions } from "./limits.ts";
 import { meterModule } from "./metering.ts";

@@ -5,7 +5,7 @@
 import { latin1FromRange } from "../../base/bytes.ts";
 import { REDIS_ITEMS_CHANGED_MAX, REDIS_ITEMS_READ_MAX } from "../../base/limits.ts";
 import { compareBytes, Item, type ItemList, LongDraft, NewItem, scoreAt } from "../../store/mod.ts";
-import { CommandError } from "../commands/command.ts";
+import { CommandError } from "../command_error.ts";
 import type { Scored } from "./sorted_set.ts";
 import { Cost, spend, spendBytes } from "../budget.ts";
 

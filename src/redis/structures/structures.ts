@@ -10,7 +10,7 @@ import {
   wholeValue,
 } from "../../store/mod.ts";
 import type { Key, RecordView } from "../../store/types.ts";
-import { CommandError } from "../commands/command.ts";
+import { CommandError } from "../command_error.ts";
 import { TOO_LONG_HERE, WRONG_TYPE } from "../errors.ts";
 import {
   type CollectionKind,

@@ -4,8 +4,8 @@
 import type { Key } from "../../../store/types.ts";
 import { NO_LIST, type Reply } from "../../protocol/reply.ts";
 import type { Structures } from "../../structures/structures.ts";
-import type { BlockingCall } from "../../blocking/blocking_call.ts";
-import { type Call, type Command, CommandError, type Edit } from "../command.ts";
+import type { BlockingCall, Call, Command, Edit } from "../command.ts";
+import { CommandError } from "../../command_error.ts";
 import { countedKeysIfAny, type FirstOf, TWO_KEYS } from "./define.ts";
 import { type End, endOf, move, popMany, takeFromFirst } from "./lists.ts";
 import { numberOf } from "./scores.ts";

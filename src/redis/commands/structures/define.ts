@@ -14,7 +14,8 @@ import {
   type StructureKinds,
 } from "../../structures/structure.ts";
 import { integerFrom, integerOf } from "../arguments.ts";
-import { type Call, type Command, CommandError, type Edit } from "../command.ts";
+import type { Call, Command, Edit } from "../command.ts";
+import { CommandError } from "../../command_error.ts";
 import { Cost, spend } from "../../budget.ts";
 
 export const ONE_KEY = { first: 1, last: 1, step: 1 } as const;
@@ -161,7 +162,7 @@ export function scanning<K extends Exclude<CollectionKind, "list">, T>(
   { all, page, membersOf, show }: Scanning<StructureKinds[K], T>,
 ): (call: Call) => Edit {
   return (call) => {
-    const { door: { cursors }, words: [, , cursor, ...options] } = call;
+    const { context: { cursors }, words: [, , cursor, ...options] } = call;
     if (!/^\d{1,20}$/.test(cursor)) throw new CommandError("ERR invalid cursor");
     let pattern = "*";
     let count = SCAN_COUNT;
@@ -206,7 +207,7 @@ export function scanning<K extends Exclude<CollectionKind, "list">, T>(
 export function sample<T>(
   from: Placed<T> | Iterable<T>,
   count: number,
-  { door: { random } }: Call,
+  { context: { random } }: Call,
 ): T[] {
   const members = placed(from);
   const { size } = members;

@@ -3,7 +3,8 @@
 import { NOT_FLOAT, wrongArguments } from "../../errors.ts";
 import { MapReply, OK, PairsReply, type Reply } from "../../protocol/reply.ts";
 import { bigIntegerOf, INT64_MAX, INT64_MIN, int64Of, integerReply } from "../arguments.ts";
-import { type Call, type Command, CommandError, type Edit } from "../command.ts";
+import type { Call, Command, Edit } from "../command.ts";
+import { CommandError } from "../../command_error.ts";
 import type { StructureKinds } from "../../structures/structure.ts";
 import { decimalOf, decimalSum } from "../decimal.ts";
 import { changing, family, looking, ONE_KEY, sampling, scanning } from "./define.ts";

@@ -7,7 +7,8 @@ import { NO_LIST, OK, type Reply } from "../../protocol/reply.ts";
 import type { Structures } from "../../structures/structures.ts";
 import type { StructureKinds } from "../../structures/structure.ts";
 import { integerFrom, integerOf } from "../arguments.ts";
-import { type Call, type Command, CommandError, type Edit } from "../command.ts";
+import type { Call, Command, Edit } from "../command.ts";
+import { CommandError } from "../../command_error.ts";
 import {
   changing,
   countedKeys,

@@ -5,7 +5,7 @@ import { DoubleReply } from "../../protocol/reply.ts";
 import type { Scored } from "../../structures/sorted_set.ts";
 import type { StructureKinds } from "../../structures/structure.ts";
 import { withoutHexadecimal } from "../arguments.ts";
-import { CommandError } from "../command.ts";
+import { CommandError } from "../../command_error.ts";
 import { Cost, spend } from "../../budget.ts";
 
 const NUMBER = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;

@@ -6,7 +6,8 @@ import { type Reply, SetReply } from "../../protocol/reply.ts";
 import type { Structures } from "../../structures/structures.ts";
 import type { StructureKinds } from "../../structures/structure.ts";
 import { integerFrom } from "../arguments.ts";
-import { type Call, type Command, CommandError, type Edit } from "../command.ts";
+import type { Call, Command, Edit } from "../command.ts";
+import { CommandError } from "../../command_error.ts";
 import {
   ALL_KEYS,
   changing,

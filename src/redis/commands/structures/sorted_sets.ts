@@ -8,7 +8,8 @@ import type { Structures } from "../../structures/structures.ts";
 import type { Scored } from "../../structures/sorted_set.ts";
 import type { StructureKinds } from "../../structures/structure.ts";
 import { integerFrom } from "../arguments.ts";
-import { type Call, type Command, CommandError, type Edit } from "../command.ts";
+import type { Call, Command, Edit } from "../command.ts";
+import { CommandError } from "../../command_error.ts";
 import {
   changing,
   countedKeys,

@@ -9,13 +9,14 @@ import { syntaxError, WRONG_TYPE } from "../../errors.ts";
 import type { Reply } from "../../protocol/reply.ts";
 import type { Structures } from "../../structures/structures.ts";
 import { integerOf } from "../arguments.ts";
-import { type Call, type Command, CommandError, type Edit } from "../command.ts";
+import type { Call, Command, Edit } from "../command.ts";
+import { CommandError } from "../../command_error.ts";
 import { ONE_KEY } from "./define.ts";
 import { numberOf } from "./scores.ts";
 import { Cost, hashCost, spend } from "../../budget.ts";
 
 /** A parsed BY or GET pattern, which maps each member to a string key or to a hash field. */
-interface WaitingClient {
+interface KeyPattern {
   keyOf(member: string): Key;
   readonly field: string | undefined;
 }
@@ -23,9 +24,9 @@ interface WaitingClient {
 interface SortOptions {
   readonly key: Key;
   /** Source of the sort weights; `none` keeps the existing order. */
-  readonly by: WaitingClient | "member" | "none";
+  readonly by: KeyPattern | "member" | "none";
   /** Values to return for each member. */
-  readonly get: readonly (WaitingClient | "member" | "nothing")[];
+  readonly get: readonly (KeyPattern | "member" | "nothing")[];
   readonly offset: number;
   readonly count: number;
   readonly isReverse: boolean;
@@ -36,7 +37,7 @@ interface SortOptions {
 /**
  * Parses a BY or GET pattern. Returns undefined if it has no `*`, because it then refers to no key.
  */
-function placeOf(pattern: string): WaitingClient | undefined {
+function placeOf(pattern: string): KeyPattern | undefined {
   const star = pattern.indexOf("*");
   if (star < 0) return undefined;
   const arrow = pattern.indexOf("->", star + 1);
@@ -102,7 +103,7 @@ function membersOf(structures: Structures, key: Key): { members: string[]; isSet
 
 function lookUp(
   structures: Structures,
-  { keyOf, field }: WaitingClient,
+  { keyOf, field }: KeyPattern,
   member: string,
 ): string | undefined {
   const key = keyOf(member);

@@ -15,7 +15,8 @@ import {
   streamIdOf,
   ZERO_ID,
 } from "../../structures/stream_id.ts";
-import { type Call, CommandError, type Edit } from "../command.ts";
+import type { Call, Edit } from "../command.ts";
+import { CommandError } from "../../command_error.ts";
 import { Cost, spend } from "../../budget.ts";
 
 /** Parses a stream ID; `sequence` is the default sequence number. Throws `CommandError`. */

@@ -6,7 +6,8 @@ import { Stream } from "../../structures/stream.ts";
 import { ConsumerGroup } from "../../structures/stream_group.ts";
 import { type StreamId, ZERO_ID } from "../../structures/stream_id.ts";
 import { integerOf } from "../arguments.ts";
-import { type Call, type Command, CommandError, type Edit } from "../command.ts";
+import type { Call, Command, Edit } from "../command.ts";
+import { CommandError } from "../../command_error.ts";
 import { family, ONE_KEY } from "./define.ts";
 import {
   type Change,

@@ -5,7 +5,8 @@ import type { Stream } from "../../structures/stream.ts";
 import type { ConsumerGroup } from "../../structures/stream_group.ts";
 import { ZERO_ID } from "../../structures/stream_id.ts";
 import { integerOf } from "../arguments.ts";
-import { type Call, type Command, CommandError, type Edit } from "../command.ts";
+import type { Call, Command, Edit } from "../command.ts";
+import { CommandError } from "../../command_error.ts";
 import { family, looking, ONE_KEY } from "./define.ts";
 import { entryReply, subcommandError } from "./stream_arguments.ts";
 
@@ -76,7 +77,7 @@ function missing(): never {
 }
 
 function aboutStream(call: Call): Edit {
-  const { words: [name, , ...options], door } = call;
+  const { words: [name, , ...options], context } = call;
   const isFull = options.length > 0;
   const isKnown = options.length === 0 || options[0].toUpperCase() === "FULL" &&
       (options.length === 1 || options.length === 3 && options[1].toUpperCase() === "COUNT");
@@ -85,7 +86,7 @@ function aboutStream(call: Call): Edit {
   return looking("stream", missing, (stream) => {
     if (!isKnown) throw subcommandError(name);
     const { entries, groups } = stream;
-    const pairs = sharedPairs(stream, door.encodings.streamPieceLength);
+    const pairs = sharedPairs(stream, context.encodings.streamPieceLength);
     if (!isFull) {
       const [first, last] = [entries.at(0), entries.at(-1)];
       return new MapReply([

@@ -4,7 +4,8 @@ import { syntaxError } from "../../errors.ts";
 import type { Stream, Trimming } from "../../structures/stream.ts";
 import { compareIds, millisecondsOf, type StreamId } from "../../structures/stream_id.ts";
 import { integerOf } from "../arguments.ts";
-import { type Call, CommandError } from "../command.ts";
+import type { Call } from "../command.ts";
+import { CommandError } from "../../command_error.ts";
 import { idOf } from "./stream_arguments.ts";
 
 /**
@@ -48,7 +49,7 @@ export function nextId(stream: Stream, newId: NewId, timeMs: number): StreamId {
 }
 
 /** Parses the options, followed by an ID if `isAdding` is set. Throws `CommandError`. */
-export function optionsOf({ words, door }: Call, isAdding: boolean): StreamOptions {
+export function optionsOf({ words, context }: Call, isAdding: boolean): StreamOptions {
   let needsStream = false;
   let keeps: number | StreamId | undefined;
   let isLoose = false;
@@ -97,7 +98,7 @@ export function optionsOf({ words, door }: Call, isAdding: boolean): StreamOptio
     }
     throw new CommandError("ERR syntax error, LIMIT cannot be used without the special ~ option");
   }
-  const pieceLength = door.encodings.streamPieceLength;
+  const pieceLength = context.encodings.streamPieceLength;
   const countMax = limit ?? Math.min(PIECES_MAX * pieceLength, TRIMMED_MAX);
   return { ...others, trimming: { keeps, pieceLength, countMax: countMax || Infinity } };
 }

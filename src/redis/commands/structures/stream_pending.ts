@@ -13,7 +13,8 @@ import {
   ZERO_ID,
 } from "../../structures/stream_id.ts";
 import { INT64_MAX, integerFrom, integerOf } from "../arguments.ts";
-import { type Call, type Command, CommandError, type Edit } from "../command.ts";
+import type { Call, Command, Edit } from "../command.ts";
+import { CommandError } from "../../command_error.ts";
 import { family, ONE_KEY } from "./define.ts";
 import { entryReply, groupIn, idOf, rangeEnd, rangeStart } from "./stream_arguments.ts";
 import { REDIS_DELIVERIES_MAX } from "../../../base/limits.ts";

@@ -2,11 +2,11 @@
 // the consumers of a group divide the entries among themselves (see `stream_sharing.ts`).
 
 import type { Key } from "../../../store/types.ts";
-import type { BlockingCall } from "../../blocking/blocking_call.ts";
 import { KeyedReply, NO_LIST } from "../../protocol/reply.ts";
 import type { Stream } from "../../structures/stream.ts";
 import { GREATEST_ID, idAfter, type StreamId, ZERO_ID } from "../../structures/stream_id.ts";
-import { type Call, type Command, CommandError, type Edit } from "../command.ts";
+import type { BlockingCall, Call, Command, Edit } from "../command.ts";
+import { CommandError } from "../../command_error.ts";
 import { entryReply, idOf } from "./stream_arguments.ts";
 import { readForGroup } from "./stream_sharing.ts";
 import { streamKeysOf, type StreamReadOptions, waits, wishOf } from "./stream_wish.ts";

@@ -4,7 +4,7 @@
 import type { Key } from "../../../store/types.ts";
 import { syntaxError } from "../../errors.ts";
 import { integerFrom, integerOf } from "../arguments.ts";
-import { CommandError } from "../command.ts";
+import { CommandError } from "../../command_error.ts";
 
 /** Options that may precede STREAMS, with the number of arguments that each takes. */
 const OPTIONS: Readonly<Record<string, number>> = { BLOCK: 1, COUNT: 1, GROUP: 2, NOACK: 0 };

@@ -13,6 +13,17 @@ declare module "@std/assert" {
     expected: T,
     msg?: string,
   ): void;
+  export function assertAlmostEquals(
+    actual: number,
+    expected: number,
+    tolerance?: number,
+    msg?: string,
+  ): void;
+  export function assertInstanceOf<T>(
+    actual: unknown,
+    type: Ctor<T>,
+    msg?: string,
+  ): asserts actual is T;
   export function assertGreater<T>(actual: T, expected: T, msg?: string): void;
   export function assertLess<T>(actual: T, expected: T, msg?: string): void;
   export function assertLessOrEqual<T>(

@@ -115,8 +115,8 @@ Deno.test("NodePool prefers the lowest latency and avoids failed nodes", () => {
   const pool = new NodePool(["s:1"]);
   const [a, b] = ["http://a:1", "http://b:1"].map((url) => pool.at(url));
   pool.setMembers([a, b].map(({ url }) => ({ nodeId: url, name: url, url })));
-  a.answered(5);
-  b.answered(1);
+  a.answered(5, 0);
+  b.answered(1, 0);
   const none: ReadonlySet<PooledNode> = new Set();
   assertEquals(pool.nearest([a, b], 0, none), b);
   assertEquals(pool.nearest([a, b], 0, new Set([b])), a);

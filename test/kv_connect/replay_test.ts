@@ -5,6 +5,7 @@ import { assert, assertEquals } from "@std/assert";
 import { Database } from "../../src/kv_connect/database.ts";
 import { Databases } from "../../src/kv_connect/databases.ts";
 import { Encoding, MutationType } from "../../src/kv_connect/messages.ts";
+import { NodeDigest } from "../../src/platform/deno/mod.ts";
 import { LimitingNode } from "../redis/harness.ts";
 import { SeededRandom } from "../sim/random.ts";
 
@@ -23,6 +24,7 @@ Deno.test("a sum that lost a race is retried although the replay omits its key",
   const databases = new Databases({
     service: node,
     random: new SeededRandom(1),
+    digest: new NodeDigest(),
     requestTimeoutMs: 1000,
   });
   const database = new Database("default");

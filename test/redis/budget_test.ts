@@ -196,7 +196,13 @@ Deno.test("a slow pattern does not prevent delivery to other subscribers", async
 
 Deno.test("unknown commands and wrong arguments count against a token's rate limit", async () => {
   let left = 2;
-  const principal = { name: "app", roles: new Set(["read"]) };
+  const principal = {
+    name: "app",
+    roles: new Set(["read"] as const),
+    prefixes: undefined,
+    requestsPerSecond: undefined,
+    concurrency: undefined,
+  };
   await using test = await TestDoor.open({
     access: {
       ...OPEN_ACCESS,

@@ -4,9 +4,8 @@
 import { assertEquals } from "@std/assert";
 import type { RoundMember } from "../../src/replica/proposal_rounds.ts";
 import { ReadRounds } from "../../src/replica/read_rounds.ts";
+import { READ_ROUND_TIMEOUT_MS } from "../../src/replica/tuning.ts";
 import { Incarnation, Scheduler, SimClock } from "../sim/clock.ts";
-
-const PATIENCE_MS = 10;
 
 function rig() {
   const scheduler = new Scheduler();
@@ -14,7 +13,6 @@ function rig() {
   const asked: string[] = [];
   const member = (name: string): RoundMember => ({
     join: () => void asked.push(name),
-    wake: () => void asked.push(name),
   });
   return { scheduler, rounds, asked, member };
 }
@@ -57,7 +55,7 @@ Deno.test("an unanswered round stops counting toward the limit after a timeout",
   const late = member("late");
   assertEquals(rounds.begin(late), undefined);
   asked.length = 0;
-  await scheduler.runFor(PATIENCE_MS - 1);
+  await scheduler.runFor(READ_ROUND_TIMEOUT_MS - 1);
   assertEquals(asked, []);
   await scheduler.runFor(2);
   assertEquals(asked.includes("late"), true);

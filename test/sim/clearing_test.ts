@@ -40,7 +40,7 @@ Deno.test("a range deletion continues under the next leader and responds when it
     const left = countOf();
     await first.catch(() => {});
     const second = await clear();
-    let answer: { deletedCount?: number } | undefined;
+    let answer: { cleared?: boolean; deletedCount?: number } | undefined;
     second.json().then((document) => answer = document);
     await cluster.until("the response body", 1000, () => answer !== undefined);
     assertEquals([left > 0, second.status], [true, 200]);

@@ -59,7 +59,10 @@ Deno.test("increments sent to a starting node are all counted", async () => {
         }
         open--;
       };
-      for (let i = 0; i < CLIENTS; i++) user.run(() => void count(i % COUNTERS), open++);
+      for (let i = 0; i < CLIENTS; i++) {
+        open++;
+        user.run(() => void count(i % COUNTERS));
+      }
       await cluster.until("all clients have finished", 60_000, () => open === 0);
       for (let i = 0; i < COUNTERS; i++) {
         const found = await cluster.fetch(node, `/key/counter${i}?raw`);

@@ -179,7 +179,7 @@ Deno.test("a collection whose JSON exceeds the maximum value size is read as a m
   store.documentSizeBytesMax = 1100;
   assertEquals(store.read("k")?.value, { long: "" });
   const query = { start: "", end: undefined, reverse: false, limit: 9, sizeBytesMax: 1e6 };
-  assertEquals(store.page({ ...query, want: "records" }).records[0].value, { long: "" });
+  assertEquals(store.page({ ...query, want: "records" }, "stop").records[0].value, { long: "" });
 });
 
 Deno.test("NewItem grows its buffer for every kind of field", () => {

@@ -25,7 +25,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: "lock-for-the-dead",
     breaks: "a client that disconnected while waiting for a lock never acquires it",
     seenIn: "a wait queue entry that outlives its request",
-    recipe: "deno test -A --filter place test/http/coordination_test.ts",
+    recipe: "deno test -A --filter entry test/http/coordination_test.ts",
     file: "src/http/coordination/lines.ts",
     target: "if (!isRevoked && !client?.signal.aborted) return turn;",
     replacement: "if (!isRevoked && !client?.signal.aborted || waitMs > 0) return turn;",

@@ -282,7 +282,7 @@ export const ClusterSchema = z.object({
         description: "Hash slots, as half-open ranges [start, end).",
       }),
       replicas: z.array(z.string()).openapi({
-        description: "Node IDs of the voters, excluding those that a move is adding.",
+        description: "Node IDs of the voters in the cluster map. See `moves` for pending changes.",
       }),
       leader: z.string().optional().openapi({ description: "Absent while the leader is unknown." }),
       preferredZone: z.string().optional(),

@@ -181,12 +181,7 @@ Deno.test("a copy is released soon after it is read, or when it retains too much
   await api.scheduler.runFor(11_000);
   assertEquals(frozen.map(isReleased), [true]);
 
-  const routes = new BackupRoutes({
-    service: api.node,
-    clock: api.clock,
-    log: api.log,
-    requestTimeoutMs: 5000,
-  }, 100_000);
+  const routes = new BackupRoutes(api.routeParts(), 100_000);
   const small = await routes.copy(rawRequest("GET", `${BASE}/copy`), api.node, {
     name: "",
     hasGone: false,

@@ -128,10 +128,12 @@ Deno.test("an idle watch's cursor advances with progress events", async () => {
 
 Deno.test("when too many events are queued, the longest-stalled watch is aborted", async () => {
   const api = new Api();
-  const options = { service: api.node, clock: api.clock, log: api.log, requestTimeoutMs: 5000 };
-  const watches = new WatchRoute(options, 1000);
+  const watches = new WatchRoute(api.routeParts(), 1000);
+  const client = { name: "", hasGone: false, signal: new AbortController().signal };
   const open = async () =>
-    new EventStream(await watches.handle(rawRequest("GET", "/watch?prefix=k"), api.node, {}));
+    new EventStream(
+      await watches.handle(rawRequest("GET", "/watch?prefix=k"), api.node, { client }),
+    );
   const stalled = await open();
   const reads = await open();
   await reads.next();

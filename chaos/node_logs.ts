@@ -8,9 +8,9 @@ import type { Flaw } from "./workloads/types.ts";
 export type NodeLogs = ReadonlyMap<string, string>;
 
 /** Logged by a node after it has sent a snapshot. */
-const SNAPSHOT_SENT = '"message":"snapshot sent"';
+const SNAPSHOT_SENT = '"event":"snapshot.sent"';
 /** Logged by a node whose WAL is corrupt or ends before its durable mark. */
-const DAMAGED = '"message":"acknowledged data is damaged"';
+const DAMAGED = '"event":"wal.damaged"';
 
 /** Reads all `*.log` files in `folder`. Returns an empty map if the folder does not exist. */
 export function readNodeLogs(folder: string): NodeLogs {

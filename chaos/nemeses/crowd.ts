@@ -5,7 +5,7 @@
 import { pick } from "../random.ts";
 import type { Random, SystemNode } from "../types.ts";
 
-/** Listen addresses of a Pontoon node, from its "node started" log line. */
+/** Listen addresses of a Pontoon node, from its `node.started` log line. */
 export interface Doors {
   /** Address of the HTTP API and of Deno KV Connect. */
   readonly http: string;
@@ -15,7 +15,7 @@ export interface Doors {
 /** Returns the addresses from the node's last start, or undefined if its log has none. */
 export function doorsOf({ logFile }: Pick<SystemNode, "logFile">): Doors | undefined {
   const lines = Deno.readTextFileSync(logFile).split("\n");
-  const started = lines.findLast((line) => line.includes('"message":"node started"'));
+  const started = lines.findLast((line) => line.includes('"event":"node.started"'));
   return started === undefined ? undefined : JSON.parse(started) as Doors;
 }
 

@@ -229,7 +229,7 @@ export function errorResponse(error: unknown, method: string, log: Log): Respons
     return problem(error.code, error.message, { headers: error.headers });
   }
   const words = error instanceof Error ? error.stack ?? error.message : String(error);
-  log.log("error", "request failed", { method, error: words });
+  log.log("error", "request failed", { event: "http.request_failed", method, error: words });
   const reads = method === "GET" || method === "HEAD";
   return problem(
     "internal",

@@ -102,7 +102,10 @@ export class KvConnectRoutes {
       if (typeof status === "number" && status < 500) {
         return textResponse(status, (error as Error).message);
       }
-      this.#options.log.log("error", "KV Connect request failed", { error: String(error) });
+      this.#options.log.log("error", "KV Connect request failed", {
+        event: "kv_connect.request_failed",
+        error: String(error),
+      });
       // The outcome is unknown, and the client would retry a 500.
       return textResponse(409, "This node failed to handle the request; its outcome is unknown");
     }

@@ -314,7 +314,11 @@ export async function answerRequest(
   } catch (cause) {
     // A decoding error points to the peer or its version, not to a bug in this node.
     const level = cause instanceof CodecError ? "warn" : "error";
-    parts.platform.log.log(level, "peer request failed", { from, error: String(cause) });
+    parts.platform.log.log(level, "peer request failed", {
+      event: "peer.request_failed",
+      from,
+      error: String(cause),
+    });
     return encodePlainAnswer(
       failure("internal", "unknown", "the peer failed to handle the request"),
     );

@@ -176,9 +176,16 @@ export interface HttpServer {
 
 export type LogLevel = "debug" | "info" | "warn" | "error";
 
+/** The fields of a log line. Their values must be plain JSON. */
+export interface LogFields {
+  /** A stable `area.name` identifier for programs to match on. Messages can change in any release. */
+  readonly event: `${string}.${string}`;
+  readonly [name: string]: unknown;
+}
+
 /** Structured logger. Fields must be plain JSON values. */
 export interface Log {
-  log(level: LogLevel, message: string, fields?: Record<string, unknown>): void;
+  log(level: LogLevel, message: string, fields: LogFields): void;
   /** Returns a logger that adds `fields` to every line. */
   with(fields: Record<string, unknown>): Log;
 }

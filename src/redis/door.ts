@@ -82,7 +82,10 @@ export class RedisServer {
     });
     this.#connections.set(id, client);
     client.run().catch((error) => {
-      this.#options.log.log("error", "Redis connection failed", { error: String(error) });
+      this.#options.log.log("error", "Redis connection failed", {
+        event: "redis.connection_failed",
+        error: String(error),
+      });
     }).finally(() => {
       connection.close();
       this.context.channels.leave(client.client);

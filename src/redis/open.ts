@@ -33,6 +33,7 @@ export async function openDoor(options: DoorOptions, ports: Ports): Promise<Open
       return await server.listen(address, isStrict);
     } catch (cause) {
       options.log.log("warn", "cannot open Redis port", {
+        event: "redis.listen_failed",
         address,
         reason: cause instanceof Error ? cause.message : String(cause),
       });

@@ -79,7 +79,10 @@ export class Snapshotting {
     this.#take(point).then(done, (cause) => {
       // A replica that was removed during the write has lost its files and needs no snapshot.
       if (this.#replica.stopped()) return;
-      logger.log("error", "snapshot failed", { error: String(cause) });
+      logger.log("error", "snapshot failed", {
+        event: "snapshot.write_failed",
+        error: String(cause),
+      });
       clock.setTimer(RETRY_MS, done);
     });
   }

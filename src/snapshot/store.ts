@@ -70,8 +70,9 @@ export class SnapshotStore {
       if (name.endsWith(".tmp")) disk.remove(path);
       if (!NAME.test(name)) continue;
       const file = store.#inspect(path);
-      if (file === undefined) log.log("error", "a snapshot file is damaged", { path });
-      else store.#add(file);
+      if (file === undefined) {
+        log.log("error", "a snapshot file is damaged", { event: "snapshot.damaged", path });
+      } else store.#add(file);
     }
     // Sync the directory so that a rename just before a process crash survives a later power loss.
     disk.syncDirectorySync(store.#folder);
@@ -103,7 +104,11 @@ export class SnapshotStore {
     files.push(file);
     files.sort((a, b) => a.metadata.index - b.metadata.index || a.metadata.term - b.metadata.term);
     this.#files.set(group, files);
-    this.#options.log.log("debug", "snapshot file registered", { group, index });
+    this.#options.log.log("debug", "snapshot file registered", {
+      event: "snapshot.registered",
+      group,
+      index,
+    });
   }
 
   /** Returns the group's newest file that is not known to be damaged. */
@@ -197,6 +202,7 @@ export class SnapshotStore {
       this.#options.disk.remove(path);
     } catch (error) {
       this.#options.log.log("warn", "failed to remove temporary snapshot file", {
+        event: "snapshot.cleanup_failed",
         path,
         error: String(error),
       });
@@ -254,7 +260,10 @@ export class SnapshotStore {
     const { group } = file.metadata;
     const files = this.#files.get(group) ?? [];
     this.#files.set(group, files.filter((other) => other.path !== file.path));
-    this.#options.log.log("error", "a snapshot file is damaged", { path: file.path });
+    this.#options.log.log("error", "a snapshot file is damaged", {
+      event: "snapshot.damaged",
+      path: file.path,
+    });
   }
 
   /**

@@ -120,7 +120,11 @@ export async function serveCall(
     const reply = concatBytes([new Uint8Array([status]), body]);
     await connection.write(singleFrame(FrameType.CallReply, reply));
   } catch (cause) {
-    log.log("warn", "control call failed", { remote: connection.remote, reason: textOf(cause) });
+    log.log("warn", "control call failed", {
+      event: "peer.control_call_failed",
+      remote: connection.remote,
+      reason: textOf(cause),
+    });
   } finally {
     timer.cancel();
     connection.close();

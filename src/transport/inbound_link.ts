@@ -169,6 +169,7 @@ export class InboundLink {
     this.#closed = true;
     this.#connection.close();
     this.#environment.log.log(level, "link from peer closed", {
+      event: "peer.inbound_closed",
       peer: this.nodeId,
       remote: this.#connection.remote,
       reason,

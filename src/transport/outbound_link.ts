@@ -7,7 +7,7 @@
 import { BytesReader, CodecError } from "../base/codec.ts";
 import type { NodeId, PartitionId } from "../base/ids.ts";
 import { PEER_FRAME_SIZE_BYTES_MAX, PEER_QUEUE_BYTES_MAX } from "../base/limits.ts";
-import type { Address, Connection, LogLevel, TimerHandle } from "../platform/ports.ts";
+import type { Address, Connection, LogFields, LogLevel, TimerHandle } from "../platform/ports.ts";
 import type { Message } from "../raft/mod.ts";
 import { textOf, type TransportEnvironment } from "./environment.ts";
 import { FrameReader, FrameType } from "./frame.ts";
@@ -161,6 +161,7 @@ export class OutboundLink {
     const sizeBytes = messageBytes(message);
     if (sizeBytes > PEER_FRAME_SIZE_BYTES_MAX - FRAME_SLACK_BYTES) {
       this.#log("error", "dropped a Raft message that exceeds the peer frame size limit", {
+        event: "peer.message_too_large",
         group,
         sizeBytes,
       });
@@ -369,7 +370,7 @@ export class OutboundLink {
     this.#standing = standing;
     this.#lastFailure = "";
     this.#outlivedSinceMs = undefined;
-    this.#log("info", "peer link up", { address, version: session.version });
+    this.#log("info", "peer link up", { event: "peer.link_up", address, version: session.version });
     this.#readPongs(standing, reader);
     this.#pingDue = true;
     this.flush();
@@ -384,7 +385,7 @@ export class OutboundLink {
     const refused = cause instanceof HandshakeError;
     const level = this.#lastFailure === reason ? "debug" : refused ? "warn" : "info";
     this.#lastFailure = reason;
-    this.#log(level, "cannot link to peer", { address, reason });
+    this.#log(level, "cannot link to peer", { event: "peer.link_failed", address, reason });
     this.#endIfOutlived(cause);
     this.#scheduleRetry(refused ? REFUSED_BACKOFF_MS : 0);
   }
@@ -429,7 +430,7 @@ export class OutboundLink {
     // The peer may restart with a newer version.
     this.#version = versionsOf(this.#environment).newest;
     standing.connection.close();
-    this.#log("warn", "peer link lost", { address: this.address, reason });
+    this.#log("warn", "peer link lost", { event: "peer.link_lost", address: this.address, reason });
     const { clock } = this.#environment;
     if (clock.monotonicMs() - standing.sinceMs >= LINK_SETTLED_MS) this.#backoffMs = BACKOFF_MS_MIN;
     this.#scheduleRetry(0);
@@ -449,7 +450,7 @@ export class OutboundLink {
     this.requests.linkLost("the link to the peer was closed");
   }
 
-  #log(level: LogLevel, message: string, fields: Record<string, unknown>): void {
+  #log(level: LogLevel, message: string, fields: LogFields): void {
     this.#environment.log.log(level, message, { peer: this.nodeId, ...fields });
   }
 }

@@ -32,7 +32,12 @@ export class RefusalLog {
     const told = this.#told.get(same);
     if (told !== undefined && nowMs - told.atMs < REPEATED_AFTER_MS) {
       told.count++;
-      this.#log.log("debug", "peer connection refused", { remote, code, reason });
+      this.#log.log("debug", "peer connection refused", {
+        event: "peer.connection_rejected",
+        remote,
+        code,
+        reason,
+      });
       return;
     }
     this.#told.delete(same);
@@ -42,6 +47,9 @@ export class RefusalLog {
     this.#told.set(same, { atMs: nowMs, count: 0 });
     const repeated = told?.count ?? 0;
     const fields = { remote, code, reason, ...(repeated === 0 ? {} : { repeated }) };
-    this.#log.log("warn", "peer connection refused", fields);
+    this.#log.log("warn", "peer connection refused", {
+      event: "peer.connection_rejected",
+      ...fields,
+    });
   }
 }

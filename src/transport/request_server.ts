@@ -74,6 +74,7 @@ export class RequestServer {
     const gate = this.#gateOf(nodeId, bootNonce);
     if (gate.bootNonce !== bootNonce || !gate.admit(sequence)) {
       this.#environment.log.log("warn", "dropped a duplicate forwarded request", {
+        event: "peer.duplicate_request",
         peer: nodeId,
         sequence,
       });

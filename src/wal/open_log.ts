@@ -79,7 +79,9 @@ export function openLog(options: OpenLogOptions): OpenedLog {
       random,
       nodeId: scan.nodeId ?? hexFromBytes(random.bytes(16)),
     });
-    for (const damage of scan.damages) log.log("error", "acknowledged data is damaged", { damage });
+    for (const damage of scan.damages) {
+      log.log("error", "acknowledged data is damaged", { event: "wal.damaged", damage });
+    }
     return opened;
   } finally {
     for (const { reader } of scan.segments) reader.close();

@@ -11,7 +11,7 @@ import {
 import type { Fault } from "../../chaos/types.ts";
 
 const DAMAGED =
-  '{"level":"error","message":"acknowledged data is damaged","node":"n1","damage":{"reason":"segments are missing"}}';
+  '{"level":"error","message":"acknowledged data is damaged","event":"wal.damaged","node":"n1","damage":{"reason":"segments are missing"}}';
 const STARTED = '{"level":"info","message":"node started","node":"n1"}';
 
 function fault(kind: string, ...targets: string[]): Fault {
@@ -42,7 +42,7 @@ Deno.test('damagesFiles() is true for the damage nemeses and for "all"', () => {
 });
 
 Deno.test("snapshotsSent() sums over all nodes", () => {
-  const sent = '{"level":"info","message":"snapshot sent","to":"n2"}';
+  const sent = '{"level":"info","message":"snapshot sent","event":"snapshot.sent","to":"n2"}';
   assertEquals(snapshotsSent(new Map([["n1", `${sent}\n${sent}\n`], ["n2", sent]])), 3);
 });
 

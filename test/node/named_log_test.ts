@@ -11,10 +11,10 @@ Deno.test("log lines show a member's name and ID, and only the ID of an unknown 
   });
   log.log("info", "peer link up", { peer: "a1b2", address: "h:1" });
   log.log("warn", "member is dead", { member: "c3d4" });
-  log.log("info", "node started");
+  log.log("info", "node started", { event: "node.started" });
   assertEquals(lines.lines.map(({ fields }) => fields), [
     { peer: "n2", nodeId: "a1b2", address: "h:1" },
     { member: "c3d4" },
-    {},
+    { event: "node.started" },
   ]);
 });

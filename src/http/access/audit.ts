@@ -35,7 +35,13 @@ export class Audit {
     const asked = text.length <= DOCUMENT_LENGTH_MAX
       ? document
       : text.slice(0, DOCUMENT_LENGTH_MAX);
-    this.#log.log("info", "admin verb", { by, path, document: asked, status });
+    this.#log.log("info", "admin verb", {
+      event: "admin.executed",
+      by,
+      path,
+      document: asked,
+      status,
+    });
   }
 
   /**
@@ -46,6 +52,7 @@ export class Audit {
     const left = this.#refusals.take(this.#clock.monotonicMs());
     if (left === undefined) return;
     this.#log.log("warn", "admin verb refused", {
+      event: "admin.rejected",
       by,
       method,
       path: path.slice(0, PATH_LENGTH_MAX),

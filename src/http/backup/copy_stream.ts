@@ -92,7 +92,10 @@ export class CopyStream {
       controller.close();
       this.#end(true);
     } catch (error) {
-      this.#log.log("error", "failed to stream partition copy", { error: String(error) });
+      this.#log.log("error", "failed to stream partition copy", {
+        event: "backup.stream_failed",
+        error: String(error),
+      });
       this.cut("the copy failed");
     }
   }

@@ -108,7 +108,10 @@ export class WatchSession {
     this.#sendProgress();
     this.#positions.forEach((_, index) => {
       this.#follow(index).catch((error) => {
-        this.#host.log.log("error", "event stream failed", { error: String(error) });
+        this.#host.log.log("error", "event stream failed", {
+          event: "watch.stream_failed",
+          error: String(error),
+        });
         this.#fail(
           problemDocument(
             "internal",

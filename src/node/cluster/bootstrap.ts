@@ -110,7 +110,11 @@ class Waiting {
     const isLong = this.#parts.platform.clock.monotonicMs() - this.#beganMs >= SILENCE_TOLD_MS;
     if (!refused && !isLong || this.#told.get(address) === reason) return;
     this.#told.set(address, reason);
-    this.#parts.platform.log.log("warn", "waiting for an initial node", { peer: address, reason });
+    this.#parts.platform.log.log("warn", "waiting for an initial node", {
+      event: "bootstrap.waiting",
+      peer: address,
+      reason,
+    });
   }
 }
 
@@ -215,7 +219,10 @@ async function writeGenesis(
   });
   const refusal = await adoptGenesis(parts.keeper, new TextDecoder().decode(genesis));
   if (refusal !== undefined) throw new Error(`Cannot create the cluster: ${refusal}`);
-  log.log("info", "genesis written", { members: members.map((member) => member.name) });
+  log.log("info", "genesis written", {
+    event: "bootstrap.genesis_written",
+    members: members.map((member) => member.name),
+  });
 }
 
 /**
@@ -264,6 +271,7 @@ async function everyoneHolds(
       );
       if (answer !== undefined && !answer.ok) {
         parts.platform.log.log("warn", "an initial node rejected the genesis record", {
+          event: "bootstrap.genesis_rejected",
           peer: member.name,
           reason: answer.reason,
         });

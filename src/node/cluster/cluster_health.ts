@@ -126,6 +126,7 @@ export class ClusterHealth {
       this.#lostQuorums.set(partition, isCertain ? Infinity : sinceMs);
       if (!isCertain) continue;
       log.log("error", "partition stays down: most of its replicas lost acknowledged data", {
+        event: "partition.quorum_damaged",
         partition,
         damaged: lostVoters(entry, status),
         remedy: LOST_REMEDY,

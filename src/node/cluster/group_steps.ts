@@ -98,7 +98,11 @@ export class GroupSteps {
       this.#commits.delete(replica.group);
     } else this.#settled.delete(replica.group);
     if (step === null || step.kind === "wait") return;
-    this.#parts.log.log("debug", "membership step", { partition: replica.group, step });
+    this.#parts.log.log("debug", "membership step", {
+      event: "partition.membership_step",
+      partition: replica.group,
+      step,
+    });
     switch (step.kind) {
       case "change":
         return this.#change(replica, nowMs, {

@@ -148,7 +148,9 @@ export class LevelKeeper {
     const members = topology.map.members.map(({ nodeId }) => nodeId);
     if (level === Level.First) return { ok: true, changed: false, epoch: topology.epoch };
     const result = await metaProposals.propose({ kind: "raiseLevel", level, members }, timeoutMs);
-    if (result.ok) log.log("info", "cluster feature level raised", { level });
+    if (result.ok) {
+      log.log("info", "cluster feature level raised", { event: "cluster.level_raised", level });
+    }
     return result;
   }
 }

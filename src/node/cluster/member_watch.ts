@@ -103,6 +103,7 @@ export class MemberWatch {
         "warn",
         "member has a high round-trip time: operations that need its acknowledgement will be slow",
         {
+          event: "member.high_latency",
           member: name,
           roundTripMs: Math.round(transport.distanceMs(nodeId)),
           remedy:
@@ -180,6 +181,7 @@ export class MemberWatch {
 
   #onStatus(nodeId: NodeId, status: Status, before: Status): void {
     this.#parts.platform.log.log(status === "dead" ? "warn" : "info", `member is ${status}`, {
+      event: "member.status_changed",
       member: nodeId,
       before,
     });

@@ -142,6 +142,7 @@ export class Membership {
       return `the name ${old.name} belongs to a member at ${old.peer} until that member is declared dead`;
     }
     log.log("warn", "a member restarted without its data: removing its old identity", {
+      event: "member.data_lost",
       name: old.name,
       nodeId: old.nodeId,
     });
@@ -187,12 +188,21 @@ export class Membership {
       );
       if (answer?.ok && answer.clusterId !== undefined && answer.map !== undefined) {
         await this.#adopt(answer.clusterId, answer.map);
-        this.#parts.log.log("info", "joined", { clusterId: answer.clusterId });
+        this.#parts.log.log("info", "joined", {
+          event: "node.joined",
+          clusterId: answer.clusterId,
+        });
         return;
       }
       const reason = why?.reason ?? answer?.reason ?? `${seed} sent an invalid response`;
       const level = why?.refused ? "warn" : "info";
-      if (reason !== lastReason) this.#parts.log.log(level, "not yet admitted", { seed, reason });
+      if (reason !== lastReason) {
+        this.#parts.log.log(level, "not yet admitted", {
+          event: "node.not_admitted",
+          seed,
+          reason,
+        });
+      }
       lastReason = reason;
       await pause(this.#parts.clock, JOIN_INTERVAL_MS);
     }

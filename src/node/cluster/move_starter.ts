@@ -85,12 +85,12 @@ export class MoveStarter {
     const status = health.status();
     const { steps, blocked } = planMoves(map, status);
     for (const { partition, reason } of blocked) {
-      log.log("debug", "a required move is blocked", { partition, reason });
+      log.log("debug", "a required move is blocked", { event: "move.blocked", partition, reason });
     }
     const admitted = admitSteps(map, steps, MOVE_LIMITS, this.#resting(nowMs));
     const commands: MetaCommand[] = admitted.map((step) => {
       const { command, reason } = step;
-      log.log("info", "move", { partition: command.partition, reason });
+      log.log("info", "move", { event: "move.started", partition: command.partition, reason });
       if (isCalm(step) && command.kind === "beginMove") {
         for (const nodeId of receivers(map, command)) this.#calmMovesMs.set(nodeId, nowMs);
       }

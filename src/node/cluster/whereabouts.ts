@@ -105,6 +105,7 @@ export async function announce(parts: MembershipParts, seeds: readonly Address[]
         if (result.detail !== lastRefusal) {
           lastRefusal = result.detail;
           parts.log.log("warn", "the cluster rejected this node's addresses", {
+            event: "node.addresses_rejected",
             reason: result.detail,
           });
         }

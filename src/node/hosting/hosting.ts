@@ -232,6 +232,7 @@ export class Hosting {
   ): void {
     const { wal, store, platform, scheduler } = this.#parts;
     platform.log.log("error", "replica may have lost acknowledged data: it waits to be replaced", {
+      event: "replica.possibly_damaged",
       partition,
       replicaId,
       reason,
@@ -263,7 +264,11 @@ export class Hosting {
   /** Creates an empty replica, which will receive its state from the leader. */
   #createEmpty(group: PartitionId, replicaId: ReplicaId): void {
     const { wal, platform, scheduler } = this.#parts;
-    platform.log.log("info", "replica created", { partition: group, replicaId });
+    platform.log.log("info", "replica created", {
+      event: "replica.created",
+      partition: group,
+      replicaId,
+    });
     this.#deleting.add(group); // reserves the partition until the new replica is durable
     wal.createGroup(group, replicaId, () => {
       const recovered: RecoveredReplica = {
@@ -292,7 +297,7 @@ export class Hosting {
   #delete(hosted: Hosted): void {
     const { wal, store, platform, scheduler } = this.#parts;
     const { partition, replicaId } = hosted;
-    platform.log.log("info", "replica deleted", { partition, replicaId });
+    platform.log.log("info", "replica deleted", { event: "replica.deleted", partition, replicaId });
     this.#end(hosted);
     this.#deleting.add(partition);
     // The tombstone is written first, so files left behind by a crash are never read.

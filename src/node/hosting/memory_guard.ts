@@ -176,8 +176,15 @@ export class MemoryGuard {
       this.#isFull = isFull;
       if (!isFull) this.#releaseIntervalMs = RELEASE_INTERVAL_MS_MIN;
       const fields = { maxBytes: this.#maxBytes, dataBytes };
-      if (isFull) this.#parts.log.log("warn", "memory is full: rejecting writes", fields);
-      else this.#parts.log.log("info", "memory is available again: accepting writes", fields);
+      if (isFull) {
+        this.#parts.log.log("warn", "memory is full: rejecting writes", {
+          event: "memory.full",
+          ...fields,
+        });
+      } else {this.#parts.log.log("info", "memory is available again: accepting writes", {
+          event: "memory.available",
+          ...fields,
+        });}
     }
     this.#memoryFill = memoryFill;
     this.#fill = Math.max(memoryFill, partitionFill);
@@ -193,6 +200,7 @@ export class MemoryGuard {
     if (replicas <= this.#toldReplicas || neededBytes <= this.#maxBytes) return;
     this.#toldReplicas = replicas;
     this.#parts.log.log("warn", "the memory limit is too small for this node's replicas", {
+      event: "memory.limit_too_small",
       maxBytes: this.#maxBytes,
       replicas,
       neededBytes,

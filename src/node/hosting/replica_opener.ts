@@ -89,6 +89,7 @@ export class ReplicaOpener {
     const snapshots = new SharedGroupSnapshots(store, partition);
     if (damage !== null) {
       platform.log.log("error", "replica lost acknowledged data: it waits to be replaced", {
+        event: "replica.damaged",
         partition,
         replicaId,
         reason: damage,
@@ -142,6 +143,7 @@ export class ReplicaOpener {
       return true;
     } catch (cause) {
       this.#parts.platform.log.log("error", "snapshot is damaged: a new one will be fetched", {
+        event: "snapshot.refetching",
         partition: group,
         error: String(cause),
       });

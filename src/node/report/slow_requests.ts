@@ -60,6 +60,7 @@ export class SlowRequests {
     const { startedMs, partition, index, target, ...rest } = request;
     const term = partition === undefined ? undefined : this.#replica(partition)?.term;
     this.#log.log("warn", "slow request", {
+      event: "request.slow",
       ...rest,
       ...(target === undefined ? {} : { target: target.slice(0, TARGET_LENGTH_MAX) }),
       durationMs: rounded(nowMs - startedMs),

@@ -128,11 +128,16 @@ export class DenoHttpServer implements HttpServer {
       if (stopping || from !== server) return;
       this.#spare?.release();
       this.#log?.log("error", "failed to accept a connection; pausing the HTTP listener", {
+        event: "http.accept_failed",
         error: String(cause),
       });
       await new Promise((resolve) => setTimeout(resolve, REFUSED_PAUSE_MS));
       await rebind(() => this.#spare?.areThere ?? true, REFUSED_PAUSE_MS);
-      if (!stopping) this.#log?.log("info", "HTTP listener is accepting connections again");
+      if (!stopping) {
+        this.#log?.log("info", "HTTP listener is accepting connections again", {
+          event: "http.accept_resumed",
+        });
+      }
     };
     try {
       server = serve(target.port);

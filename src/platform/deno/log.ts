@@ -1,7 +1,7 @@
 // Implements `Log` as JSON lines on standard error. A disabled level costs one comparison.
 
 import { escapeControls } from "../../base/control_characters.ts";
-import type { Log, LogLevel } from "../ports.ts";
+import type { Log, LogFields, LogLevel } from "../ports.ts";
 
 const RANKS: Record<LogLevel, number> = { debug: 0, info: 1, warn: 2, error: 3 };
 const encoder = new TextEncoder();
@@ -32,7 +32,7 @@ export class DenoLog implements Log {
     this.#fields = fields;
   }
 
-  log(level: LogLevel, message: string, fields?: Record<string, unknown>): void {
+  log(level: LogLevel, message: string, fields: LogFields): void {
     if (RANKS[level] < RANKS[this.#level]) return;
     const time = new Date().toISOString();
     const line = JSON.stringify({ time, level, message, ...this.#fields, ...fields });

@@ -73,7 +73,7 @@ export function createDenoPlatform(options: DenoPlatformOptions): Platform {
     process: {
       fatal: (reason, cause, isFinal = false) => {
         const error = cause instanceof Error ? cause.stack ?? cause.message : cause;
-        log.log("error", `fatal: ${reason}`, error === undefined ? undefined : { error });
+        log.log("error", `fatal: ${reason}`, { event: "node.fatal", error });
         Deno.exit(isFinal ? EXIT_FINAL : EXIT_FATAL);
       },
       memoryBytes: () => Deno.memoryUsage().rss,

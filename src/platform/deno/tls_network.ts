@@ -125,7 +125,9 @@ export class TlsNetwork implements Network {
         }
       }
       if (closed) server.close();
-      else this.#log.log("info", `${this.#who} certificates replaced`);
+      else {this.#log.log("info", `${this.#who} certificates replaced`, {
+          event: "tls.certificates_replaced",
+        });}
     }));
     return {
       address: formatAddress({ hostname, port: bound }),
@@ -154,6 +156,7 @@ export class TlsNetwork implements Network {
     server.on("tlsClientError", (error: Error, socket: TLSSocket) => {
       const level = this.#audience === "peers" ? "warn" : "debug";
       this.#log.log(level, `${this.#who} connection refused`, {
+        event: "tls.connection_rejected",
         remote: socket?.remoteAddress,
         code: "certificate",
         reason: error.message,

@@ -30,7 +30,11 @@ export function tellSupervisor(path: string, folder: string, log: Log): () => vo
       isHeard = true;
     } catch (error) {
       if (isHeard) {
-        log.log("warn", "failed to notify systemd watchdog", { path, error: String(error) });
+        log.log("warn", "failed to notify systemd watchdog", {
+          event: "watchdog.notify_failed",
+          path,
+          error: String(error),
+        });
       }
       isHeard = false;
     }

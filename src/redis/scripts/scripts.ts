@@ -40,6 +40,7 @@ export class Scripts {
       digestOf: (text) => this.digestOf(text),
       onDisplaced: ({ digest }, owner = "", by = "") =>
         options.log.log("warn", "the Redis script cache is full; evicted another token's script", {
+          event: "redis.script_evicted",
           digest,
           owner,
           by,

@@ -3,7 +3,7 @@
 // The first signal heals all faults, stops all child processes and writes the report of the current
 // run. A second signal exits immediately.
 
-import { listenForStop } from "../scripts/cluster/stop_requests.ts";
+import { listenForStop } from "../scripts/cluster/shutdown_signals.ts";
 import {
   type CampaignPlan,
   campaignVerdict,
@@ -17,14 +17,14 @@ import {
   timeLeftMs,
 } from "./campaign/campaign.ts";
 import { writeOverview } from "./campaign/overview.ts";
-import { type Command, HELP, parseCommand, UsageError } from "./command.ts";
+import { type Command, HELP, parseCommand, UsageError } from "./cli_options.ts";
 import { consoleScreen, LiveView } from "./live/live_view.ts";
 import { runName, type RunOptions } from "./options.ts";
 import { junitXml, summaryTable, type ToldRun } from "./report/ci.ts";
-import { faultsText, number } from "./report/words.ts";
+import { faultsText, number } from "./report/format.ts";
 import { resultsOf } from "./report/write.ts";
 import type { RunResults } from "./run_record.ts";
-import type { Valid } from "./outcome.ts";
+import type { Valid } from "./verdict.ts";
 import { run, type RunHooks } from "./run.ts";
 import type { Feature } from "./types.ts";
 import { revealing, workloadNamed } from "./workloads/mod.ts";

@@ -1,6 +1,6 @@
 // Options of one chaos run, and their formatting as a run name and a command line.
 
-import type { Expectation } from "./gates.ts";
+import type { Expectation } from "./coverage_checks.ts";
 import { flagsOf } from "./maelstrom/flags.ts";
 import type { MaelstromOptions } from "./maelstrom/options.ts";
 import type { ClientHabit } from "./workloads/clients.ts";

@@ -7,13 +7,13 @@
 //
 // All processes are stopped on every path. An error in the runner never results in a pass.
 
-import { examine, offersOf } from "./contract.ts";
-import { fill } from "./filler.ts";
-import { gatesOf } from "./gates.ts";
+import { examine, offersOf } from "./api_probe.ts";
+import { fill } from "./background_load.ts";
+import { gatesOf } from "./coverage_checks.ts";
 import { HistoryFile } from "./history_file.ts";
-import { isViolation, judgeInThread, type Judgement } from "./judge.ts";
-import { untilViolation } from "./lookout.ts";
-import { mutantNamed, MutantTree } from "./mutants/tree.ts";
+import { isViolation, judgeInThread, type Judgement } from "./check.ts";
+import { untilViolation } from "./online_check.ts";
+import { mutantNamed, MutantTree } from "./mutants/mutated_checkout.ts";
 import {
   brokenInvariants,
   damagesFiles,
@@ -22,14 +22,14 @@ import {
   unexplainedDamage,
 } from "./node_logs.ts";
 import { fitting, needsOf, nemesesNamed, runNemeses } from "./nemeses/mod.ts";
-import { Observer } from "./observe.ts";
+import { Observer } from "./leader_observer.ts";
 import { DEFAULTS } from "./maelstrom/options.ts";
 import { unavailability } from "./maelstrom/availability.ts";
-import { sleep } from "./wait.ts";
-import { bounded } from "./bounded.ts";
+import { sleep } from "./sleep.ts";
+import { bounded } from "./shutdown_timeout.ts";
 import { commandOf, runName, type RunOptions } from "./options.ts";
-import { accountOf } from "./report/account.ts";
-import { outcomeOf } from "./outcome.ts";
+import { accountOf } from "./report/counterexample.ts";
+import { outcomeOf } from "./verdict.ts";
 import { seededRandom } from "./random.ts";
 import type { RunRecord } from "./run_record.ts";
 import { writeReport } from "./report/write.ts";
@@ -38,7 +38,7 @@ import type { Fault, Feature, Figure, Nemesis, NodeEnd, System } from "./types.t
 import { benchVersions } from "./versions.ts";
 import { Clients } from "./workloads/clients.ts";
 import { workloadNamed } from "./workloads/mod.ts";
-import { underPromise } from "./workloads/promises.ts";
+import { underPromise } from "./workloads/weak_consistency.ts";
 import { Recorder } from "./workloads/recorder.ts";
 import type { Evidence, RecordedCall, WorkloadRun } from "./workloads/types.ts";
 

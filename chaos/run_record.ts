@@ -1,10 +1,10 @@
 // Types for the results of a run, in memory and in `results.json`.
 
-import type { Gate } from "./gates.ts";
-import type { Judgement } from "./judge.ts";
-import type { Election, LeaderSpan } from "./observe.ts";
+import type { Gate } from "./coverage_checks.ts";
+import type { Judgement } from "./check.ts";
+import type { Election, LeaderSpan } from "./leader_observer.ts";
 import type { RunOptions } from "./options.ts";
-import type { Valid } from "./outcome.ts";
+import type { Valid } from "./verdict.ts";
 import type { Fault, Figure } from "./types.ts";
 import type { Recorder } from "./workloads/recorder.ts";
 import type { RecordedCall } from "./workloads/types.ts";

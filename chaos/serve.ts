@@ -4,9 +4,9 @@
 import { parseArgs } from "node:util";
 import { type CampaignPlan, campaignVerdict, loadPlan, resultsIn } from "./campaign/campaign.ts";
 import { nemesesText } from "./options.ts";
-import type { Valid } from "./outcome.ts";
+import type { Valid } from "./verdict.ts";
 import { escapeHtml, htmlPage, LOGO, sign } from "./report/html.ts";
-import { counted, number, seconds, verdictWord } from "./report/words.ts";
+import { counted, number, seconds, verdictWord } from "./report/format.ts";
 import type { RunResults } from "./run_record.ts";
 
 const HELP = `Serves the reports of the chaos runner.

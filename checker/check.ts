@@ -18,12 +18,12 @@ import {
 } from "./models/model.ts";
 import { PagePool } from "./search/configurations.ts";
 import { findIndependent } from "./search/independence.ts";
-import { layOut } from "./search/problem.ts";
+import { layOut } from "./search/encoded_history.ts";
 import { Search } from "./search/search.ts";
-import { findWitness, tryRecordOrder } from "./search/witness.ts";
+import { findWitness, tryRecordOrder } from "./search/candidate_order.ts";
 import { checkQueue } from "./search/queue.ts";
 import { checkSet } from "./search/set.ts";
-import { findUnsourced } from "./search/sources.ts";
+import { findUnsourced } from "./search/unwritten_reads.ts";
 import { checkZones, type Reduced } from "./search/zones.ts";
 import { explain } from "./verdict/explain.ts";
 import type {

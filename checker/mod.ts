@@ -38,11 +38,11 @@ export {
   parseLooseJson,
   parseModelReference,
 } from "./models/registry.ts";
-export { type CellName, type CellsSpec, overCells } from "./models/cells.ts";
+export { type CellName, type CellsSpec, overCells } from "./models/independent_cells.ts";
 export { appendKv, appendKvWhole } from "./models/append_kv.ts";
 export { fifoQueue, mutex } from "./models/collections.ts";
 export { set } from "./models/set.ts";
-export { bank, counter, totalQueue } from "./models/totals.ts";
+export { bank, counter, totalQueue } from "./models/aggregate_checkers.ts";
 export { kv, type KvInput, type KvOperation, type KvOutput } from "./models/kv.ts";
 export {
   kvTxn,
@@ -91,7 +91,7 @@ export {
   type WatchPosition,
   type WatchSession,
 } from "./watch/check.ts";
-export { checkApplied } from "./applied.ts";
+export { checkApplied } from "./applied_order.ts";
 export {
   type Anomaly,
   ANOMALY_TYPES,

@@ -1,11 +1,11 @@
 // `deno task build:dashboard`: bundles `src/dashboard/page` and its libraries into
-// `src/dashboard/script.ts`, which the nodes serve. Run it after every change to the page. A test
+// `src/dashboard/bundle.generated.ts`, which the nodes serve. Run it after every change to the page. A test
 // checks that the bundle is current.
 
 import { bundle, ROOT } from "./support/bundle.ts";
 
 const ENTRY = "src/dashboard/page/main.tsx";
-export const SCRIPT_PATH = "src/dashboard/script.ts";
+export const SCRIPT_PATH = "src/dashboard/bundle.generated.ts";
 
 const HEAD =
   `// Made by \`deno task build:dashboard\` from src/dashboard/page, Hono's JSX (MIT) and uPlot (MIT).
@@ -13,7 +13,7 @@ const HEAD =
 // deno-lint-ignore-file
 export const PAGE_SCRIPT: string = `;
 
-/** Returns the expected contents of `src/dashboard/script.ts`. Throws if bundling fails. */
+/** Returns the expected contents of `src/dashboard/bundle.generated.ts`. Throws if bundling fails. */
 export async function dashboardScript(): Promise<string> {
   const out = Deno.makeTempFileSync({ suffix: ".js" });
   try {

@@ -18,7 +18,7 @@ import {
 } from "./cluster/options.ts";
 import { assertPortsFree, withFreeRedisPorts } from "./cluster/ports.ts";
 import { isReady, statusLine } from "./cluster/status.ts";
-import { listenForStop } from "./cluster/stop_requests.ts";
+import { listenForStop } from "./cluster/shutdown_signals.ts";
 
 const STATUS_INTERVAL_MS = 500;
 const EXIT_FAILED = 1;

@@ -8,7 +8,7 @@
 // Usage: `deno task exactly-once [WRITES]`. Exit codes: 0 no violation, 1 violations, 64 usage.
 
 import { connect, PontoonError } from "../src/client/mod.ts";
-import { TestCluster } from "../test/support/cluster.ts";
+import { TestCluster } from "./support/cluster.ts";
 import { sleep } from "./support/wait.ts";
 
 /**

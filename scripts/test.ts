@@ -6,10 +6,10 @@ import { parseArgs } from "node:util";
 import { buildArguments, BUILT_VARIABLE, builtFile, NODE_SCRIPTS } from "./support/node_script.ts";
 import { runBounded } from "./test/bounded_process.ts";
 import { endWithParent } from "./test/lifetime.ts";
-import { childrenMs } from "./test/processor_time.ts";
+import { childrenMs } from "./test/cpu_time.ts";
 import { describeFile, summarize } from "./test/report.ts";
 import { type FileResult, runTestFile, runTogether } from "./test/run_file.ts";
-import { SECOND_RUNS_MAX, withSecondRuns, worthSecondRun } from "./test/second_run.ts";
+import { SECOND_RUNS_MAX, withSecondRuns, worthSecondRun } from "./test/retry_flaky.ts";
 import { isSelected, type Selection } from "./test/selection.ts";
 import { findTestFiles, QUICK_TIMEOUT_MS, type TestFile } from "./test/suites.ts";
 

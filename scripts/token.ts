@@ -3,7 +3,7 @@
 
 import { dirname, resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { enterCallersFolder } from "../src/cli/callers_folder.ts";
+import { enterCallersFolder } from "../src/cli/initial_cwd.ts";
 import { processIo } from "../src/cli/io.ts";
 import { TokenTable } from "../src/http/access/mod.ts";
 

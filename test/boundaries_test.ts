@@ -88,7 +88,7 @@ Deno.test("findViolations() reports imports against the dependency order", () =>
   assertEquals(messages("src/node/routing/x.ts", 'import type { A } from "../service.ts";'), [
     "the components of node/ may not import src/node/service.ts",
   ]);
-  assertEquals(messages("src/node/meters.ts", 'import { A } from "./routing/router.ts";'), [
+  assertEquals(messages("src/node/metrics.ts", 'import { A } from "./routing/router.ts";'), [
     "the shared files of node/ may not import node/routing/",
   ]);
   assertEquals(messages("checker/check.ts", 'import { A } from "../src/base/bytes.ts";'), [

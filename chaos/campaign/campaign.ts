@@ -7,7 +7,7 @@
 import type { RunOptions } from "../options.ts";
 import { runName } from "../options.ts";
 import type { RunResults } from "../run_record.ts";
-import type { Valid } from "../outcome.ts";
+import type { Valid } from "../verdict.ts";
 
 /** Contents of `campaign.json`. */
 export interface CampaignPlan {

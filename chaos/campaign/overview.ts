@@ -4,8 +4,8 @@
 import { runName } from "../options.ts";
 import { nemesesText } from "../options.ts";
 import { escapeHtml, htmlPage, LOGO, scriptJson, sign } from "../report/html.ts";
-import { counted, listed, number, seconds, systemTitle, verdictWord } from "../report/words.ts";
-import type { Valid } from "../outcome.ts";
+import { counted, listed, number, seconds, systemTitle, verdictWord } from "../report/format.ts";
+import type { Valid } from "../verdict.ts";
 import { type CampaignPlan, campaignVerdict, type FinishedRun, isWell } from "./campaign.ts";
 import { type OverviewRun, startOverview } from "./overview_script.ts";
 import { OVERVIEW_STYLE } from "./overview_style.ts";

@@ -2,7 +2,7 @@
 // and never goes backwards, whatever the settings.
 
 import type { Clock, TimerHandle } from "../../src/platform/ports.ts";
-import type { Machine } from "./machine.ts";
+import type { Machine } from "./control_file.ts";
 
 export class FaultyClock implements Clock {
   readonly #clock: Clock;

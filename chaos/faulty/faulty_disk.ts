@@ -5,7 +5,7 @@
 import * as fs from "node:fs";
 import { assert } from "../../src/base/assert.ts";
 import { type Disk, DiskError, type DiskFile, type OpenOptions } from "../../src/platform/ports.ts";
-import type { Machine } from "./machine.ts";
+import type { Machine } from "./control_file.ts";
 import { type Change, gravePath, isData, type UndoJournal } from "./undo_journal.ts";
 
 function folderOf(path: string): string {

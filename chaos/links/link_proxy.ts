@@ -2,9 +2,9 @@
 
 import { createServer, type Server, type Socket } from "node:net";
 import type { LinkEffect, Random } from "../types.ts";
-import { swallows } from "./lane.ts";
-import { split } from "../systems/places.ts";
-import type { LateFrames } from "./late_frames.ts";
+import { swallows } from "./delay_queue.ts";
+import { split } from "../systems/network_layout.ts";
+import type { LateFrames } from "./frame_replay.ts";
 import { noCounters, type ProxiedLink } from "./messages.ts";
 import { Relay, type RelayLink } from "./relay.ts";
 

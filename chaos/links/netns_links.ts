@@ -3,7 +3,7 @@
 // network. Delays are not supported; they require the proxy.
 
 import { run } from "../../scripts/support/run.ts";
-import { CLIENT } from "../systems/places.ts";
+import { CLIENT } from "../systems/network_layout.ts";
 import type { Link, LinkCounters, LinkEffect, Links } from "../types.ts";
 import { noCounters } from "./messages.ts";
 import { type Network, removeNetwork } from "./netns.ts";

@@ -4,7 +4,7 @@
 
 import { TextLineStream } from "@std/streams";
 import { seededRandom } from "../random.ts";
-import { LateFrames } from "./late_frames.ts";
+import { LateFrames } from "./frame_replay.ts";
 import { LinkProxy } from "./link_proxy.ts";
 import {
   addCounters,

@@ -2,7 +2,7 @@
 // forwarded in order with the data. Neither a close nor a reset is forwarded during a blackhole.
 
 import { connect, type Socket } from "node:net";
-import { Lane, type LaneHost, swallows } from "./lane.ts";
+import { Lane, type LaneHost, swallows } from "./delay_queue.ts";
 
 /** The interface of a link, as seen by its relays. */
 export interface RelayLink

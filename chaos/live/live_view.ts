@@ -3,7 +3,7 @@
 
 import { escapeControls } from "../../checker/mod.ts";
 import { stripVTControlCharacters } from "node:util";
-import { counted, number } from "../report/words.ts";
+import { counted, number } from "../report/format.ts";
 import type { RunView } from "../run.ts";
 
 /** Output device. */

@@ -5,7 +5,7 @@
 // hide violations. Message bodies are opaque, except that their types are counted.
 
 import { addCounters, type MutableCounters, noCounters } from "../links/messages.ts";
-import { allLinks, CLIENT } from "../systems/places.ts";
+import { allLinks, CLIENT } from "../systems/network_layout.ts";
 import type { Link, LinkCounters, LinkEffect, Links, Random } from "../types.ts";
 
 /** A message. `text` is the sender's original JSON, without the trailing newline. */

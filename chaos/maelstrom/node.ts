@@ -3,7 +3,7 @@
 
 import type { ChildProcess } from "node:child_process";
 import { ProgramProcess } from "../systems/program/process.ts";
-import { LineCutter } from "./lines.ts";
+import { LineCutter } from "./line_splitter.ts";
 
 /** Size of unread input above which further messages to the node are dropped. */
 const UNREAD_BYTES_MAX = 64 * 1024 * 1024;

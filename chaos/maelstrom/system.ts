@@ -4,13 +4,13 @@
 // The protocol defines no durable storage, so nodes are killed only if a process nemesis is named
 // explicitly. The run is aborted if a node exits or prints a line that is not a message.
 
-import { ContractError } from "../contract.ts";
+import { ContractError } from "../api_probe.ts";
 import { seededRandom } from "../random.ts";
-import { PlacedNode } from "../systems/placed_node.ts";
-import type { Place } from "../systems/places.ts";
+import { PlacedNode } from "../systems/managed_node.ts";
+import type { Place } from "../systems/network_layout.ts";
 import { programCommand, programWords } from "../systems/program/command.ts";
-import { Reaping } from "../systems/program/reaping.ts";
-import type { CommandWords } from "../systems/program/words.ts";
+import { Reaping } from "../systems/program/reaper_client.ts";
+import type { CommandWords } from "../systems/program/shell_split.ts";
 import type {
   Ability,
   Ask,
@@ -21,16 +21,16 @@ import type {
   System,
   SystemNode,
 } from "../types.ts";
-import { number } from "../report/words.ts";
-import { sleep } from "../wait.ts";
+import { number } from "../report/format.ts";
+import { sleep } from "../sleep.ts";
 import { type Fields, fieldsOf, parseJson } from "./json.ts";
-import { Journal } from "./journal.ts";
+import { Journal } from "./message_log.ts";
 import { Network } from "./network.ts";
 import { MessageProcess } from "./node.ts";
 import type { MaelstromOptions } from "./options.ts";
 import { Clients } from "./rpc.ts";
 import { allServices } from "./services.ts";
-import { TRAITS } from "../systems/traits.ts";
+import { TRAITS } from "../systems/capabilities.ts";
 
 export const MAELSTROM_PREFIX = "maelstrom:";
 /** Timeout for `init_ok`. It is generous because runtimes such as the JVM start slowly. */

@@ -2,10 +2,10 @@
 // packet loss and duplicated frames, plus faults between clients and nodes.
 
 import { between, pick } from "../random.ts";
-import { allLinks, CLIENT } from "../systems/places.ts";
+import { allLinks, CLIENT } from "../systems/network_layout.ts";
 import type { Arena, Link, LinkEffect, Nemesis, Random } from "../types.ts";
-import { Crowd, doorsOf } from "./crowd.ts";
-import { strikeLinks } from "./partitions.ts";
+import { Crowd, doorsOf } from "./misbehaving_clients.ts";
+import { strikeLinks } from "./network_partitions.ts";
 import { choose, namesOf } from "./targets.ts";
 
 /** Returns all links between cluster members. */

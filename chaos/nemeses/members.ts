@@ -2,7 +2,7 @@
 
 import { pick } from "../random.ts";
 import type { Nemesis } from "../types.ts";
-import { rest } from "../wait.ts";
+import { rest } from "../sleep.ts";
 
 const CHANGE_TIMEOUT_MS = 60_000;
 const TRANSFERS = 5;

@@ -1,15 +1,15 @@
 // Registry of the nemeses, with lookup by name and filtering by a system's abilities.
 
 import type { Ability, Nemesis } from "../types.ts";
-import { commandNemesis } from "./commands.ts";
-import { DAMAGE_NEMESES, DAMAGE_SINGLES } from "./damage.ts";
+import { commandNemesis } from "./custom_command.ts";
+import { DAMAGE_NEMESES, DAMAGE_SINGLES } from "./corruption.ts";
 import { LINK_NEMESES } from "./links.ts";
-import { MACHINE_NEMESES } from "./machines.ts";
+import { MACHINE_NEMESES } from "./clock_and_disk.ts";
 import { MEMBER_NEMESES } from "./members.ts";
-import { PARTITION_NEMESES, PARTITION_SINGLES } from "./partitions.ts";
+import { PARTITION_NEMESES, PARTITION_SINGLES } from "./network_partitions.ts";
 import { POWER_NEMESES } from "./power.ts";
 import { PROCESS_NEMESES, PROCESS_SINGLES } from "./processes.ts";
-import { REPLACE_NEMESES } from "./replace.ts";
+import { REPLACE_NEMESES } from "./disk_replacement.ts";
 
 export { runNemeses } from "./schedule.ts";
 

@@ -4,7 +4,7 @@
 import { pick } from "../random.ts";
 import type { Arena, Machines, Nemesis, PowerCutLoss, Strike, SystemNode } from "../types.ts";
 import { until } from "../../scripts/support/wait.ts";
-import { rest } from "../wait.ts";
+import { rest } from "../sleep.ts";
 import { CHOICES, choose, namesOf } from "./targets.ts";
 
 /** Fsync delay before the power cut, so that unsynced writes accumulate. */

@@ -3,7 +3,7 @@
 
 import { pick, shuffled } from "../random.ts";
 import type { Arena, Nemesis, Strike, SystemNode } from "../types.ts";
-import { rest } from "../wait.ts";
+import { rest } from "../sleep.ts";
 import { type Choice, CHOICES, choose, namesOf } from "./targets.ts";
 
 const TERMINATE_TIMEOUT_MS = 15_000;

@@ -4,7 +4,7 @@
 
 import { between, seededRandom, shuffled } from "../random.ts";
 import type { Arena, Fault, Layer, Nemesis, Random, Strike, System } from "../types.ts";
-import { rest } from "../wait.ts";
+import { rest } from "../sleep.ts";
 
 export interface ScheduleOptions {
   readonly nemeses: readonly Nemesis[];

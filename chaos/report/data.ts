@@ -4,9 +4,9 @@
 import { nemesesText } from "../options.ts";
 import type { RunRecord, RunResults } from "../run_record.ts";
 import type { Figure } from "../types.ts";
-import { type Account, accountOf } from "./account.ts";
-import { shortInput, shortOutput } from "./call_words.ts";
-import { counted, number, seconds, subjectOf, titleOf, verdictWord } from "./words.ts";
+import { type Account, accountOf } from "./counterexample.ts";
+import { shortInput, shortOutput } from "./format_call.ts";
+import { counted, number, seconds, subjectOf, titleOf, verdictWord } from "./format.ts";
 
 /** Number of calls above which their descriptions are omitted, to limit the page size. */
 const TEXTS_MAX = 40_000;

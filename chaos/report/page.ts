@@ -2,16 +2,16 @@
 // axis, the checker's linearization or counterexample, the faults, and the command to repeat the
 // run.
 
-import { accountTitle } from "./account.ts";
+import { accountTitle } from "./counterexample.ts";
 import type { ReportData } from "./data.ts";
 import { escapeHtml, htmlPage, LOGO, scriptJson, sign } from "./html.ts";
 import { drawLatency, quantilesOf } from "./script/latency.ts";
-import { drawCalls, drawFaults, drawLeaders } from "./script/lanes.ts";
+import { drawCalls, drawFaults, drawLeaders } from "./script/timeline.ts";
 import { drawThroughput } from "./script/throughput.ts";
 import { drawLine, makeFrame, niceStep, timeText } from "./script/frame.ts";
-import { callNear, describeAt } from "./script/tips.ts";
+import { callNear, describeAt } from "./script/tooltips.ts";
 import { startReport } from "./script/start.ts";
-import { seconds } from "./words.ts";
+import { seconds } from "./format.ts";
 
 /** Functions whose source text is embedded in the page. They may refer only to each other. */
 const SCRIPTS = [

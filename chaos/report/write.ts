@@ -2,12 +2,12 @@
 // directories are deleted unless the run found a violation.
 
 import { renderPage } from "../../checker/mod.ts";
-import { okByKind } from "../gates.ts";
+import { okByKind } from "../coverage_checks.ts";
 import type { RunRecord, RunResults } from "../run_record.ts";
 import { reportData } from "./data.ts";
 import { ednOf } from "./edn.ts";
 import { reportPage } from "./page.ts";
-import { sentenceOf, titleOf } from "./words.ts";
+import { sentenceOf, titleOf } from "./format.ts";
 
 export function resultsOf(record: RunRecord): RunResults {
   const { verdict, flaws } = record.judgement;

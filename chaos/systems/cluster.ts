@@ -16,8 +16,8 @@ import type {
 } from "../types.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { type Command, type NodeControl, NodeProcess } from "./node_process.ts";
-import { PlacedNode } from "./placed_node.ts";
-import type { Layout, Place } from "./places.ts";
+import { PlacedNode } from "./managed_node.ts";
+import type { Layout, Place } from "./network_layout.ts";
 
 /** The system-specific parts of a `Cluster`. */
 export interface SystemKind {

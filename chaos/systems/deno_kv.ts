@@ -3,7 +3,7 @@
 
 import type { SystemKind } from "./cluster.ts";
 import { denoCommand, localPath } from "./deno_command.ts";
-import { TRAITS } from "./traits.ts";
+import { TRAITS } from "./capabilities.ts";
 
 const NODE = localPath("./gateway.ts", import.meta.url);
 const PERMISSIONS = ["--allow-read", "--allow-write", "--allow-net", "--unstable-kv"];

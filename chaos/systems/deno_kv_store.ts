@@ -9,7 +9,7 @@ import {
   type Result,
   type Store,
   StoreError,
-} from "./key_api.ts";
+} from "./api_adapter.ts";
 
 type Entry = Deno.KvEntryMaybe<string | Deno.KvU64>;
 

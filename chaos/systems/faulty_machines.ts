@@ -1,6 +1,6 @@
 // Implements `Machines` for nodes that run `chaos/faulty/node.ts`, through their control files.
 
-import { machineFiles, type MachineStatus, readJson, writeJson } from "../faulty/machine.ts";
+import { machineFiles, type MachineStatus, readJson, writeJson } from "../faulty/control_file.ts";
 import { cutPower } from "../faulty/power_cut.ts";
 import type {
   MachineChange,

@@ -3,21 +3,21 @@
 // stdin closes.
 
 import type { Front } from "./gateways.ts";
-import { keyApi, type Store } from "./key_api.ts";
+import { keyApi, type Store } from "./api_adapter.ts";
 
 /**
  * Store factories by name. They import lazily because each client library needs different
  * permissions.
  */
 const STORES: Readonly<Record<string, (target: string) => Promise<Store>>> = {
-  "etcd": async (target) => (await import("./foreign/etcd_store.ts")).etcdStore(target),
-  "redis": async (target) => (await import("./foreign/redis_store.ts")).redisStore(target),
+  "etcd": async (target) => (await import("./external/etcd_store.ts")).etcdStore(target),
+  "redis": async (target) => (await import("./external/redis_store.ts")).redisStore(target),
   "redis-sentinel": async (target) =>
-    (await import("./foreign/redis_store.ts")).sentinelStore(JSON.parse(target)),
+    (await import("./external/redis_store.ts")).sentinelStore(JSON.parse(target)),
   "redis-cluster": async (target) =>
-    (await import("./foreign/redis_store.ts")).clusterStore(JSON.parse(target)),
+    (await import("./external/redis_store.ts")).clusterStore(JSON.parse(target)),
   "postgres": async (target) =>
-    (await import("./foreign/postgres_store.ts")).postgresStore(JSON.parse(target)),
+    (await import("./external/postgres_store.ts")).postgresStore(JSON.parse(target)),
   "deno-kv": async (target) => (await import("./deno_kv_store.ts")).remoteStore(target),
   "deno-kv-file": async (file) => {
     const { KvStore } = await import("./deno_kv_store.ts");

@@ -4,7 +4,7 @@
 import { freePorts } from "../../scripts/support/ports.ts";
 import { denoCommand, localPath } from "./deno_command.ts";
 import type { Command } from "./node_process.ts";
-import type { Layout } from "./places.ts";
+import type { Layout } from "./network_layout.ts";
 
 /** One node's gateway: its listen address, and the target that is passed to its store. */
 export interface Front {

@@ -8,15 +8,21 @@ import { MAELSTROM_PREFIX, MaelstromSystem } from "../maelstrom/system.ts";
 import type { Ability, System } from "../types.ts";
 import { Cluster, type SystemKind } from "./cluster.ts";
 import { denoKv } from "./deno_kv.ts";
-import { foreignKind } from "./foreign/foreign.ts";
-import { FOREIGN } from "./foreign/mod.ts";
+import { foreignKind } from "./external/external_system.ts";
+import { FOREIGN } from "./external/mod.ts";
 import { COMMAND_PREFIX, program, programLinks, type ProgramOptions } from "./program/command.ts";
-import { allLinks, type Layout, type LinkShape, loopbackLayout, networkLayout } from "./places.ts";
-import { withMachines } from "./outside_machines.ts";
+import {
+  allLinks,
+  type Layout,
+  type LinkShape,
+  loopbackLayout,
+  networkLayout,
+} from "./network_layout.ts";
+import { withMachines } from "./external_faults.ts";
 import { pontoon } from "./pontoon.ts";
-import { throughDoor } from "./pontoon_doors.ts";
-import { TRAITS } from "./traits.ts";
-import { wrong, WRONG_SYSTEMS } from "./wrong.ts";
+import { throughDoor } from "./pontoon_frontends.ts";
+import { TRAITS } from "./capabilities.ts";
+import { wrong, WRONG_SYSTEMS } from "./buggy.ts";
 
 export { WRONG_SYSTEMS };
 export const SYSTEM_NAMES: readonly string[] = [

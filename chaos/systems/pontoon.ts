@@ -6,10 +6,10 @@ import type { PartitionStatus } from "../types.ts";
 import type { SystemKind } from "./cluster.ts";
 import { denoCommand, ROOT } from "./deno_command.ts";
 import { FaultyMachines } from "./faulty_machines.ts";
-import type { Layout, Place } from "./places.ts";
+import type { Layout, Place } from "./network_layout.ts";
 import { clusterView } from "./pontoon_api.ts";
 import { PontoonMembership } from "./pontoon_members.ts";
-import { TRAITS } from "./traits.ts";
+import { TRAITS } from "./capabilities.ts";
 
 /** Options for the Pontoon nodes. */
 export interface PontoonOptions {

@@ -3,7 +3,7 @@
 
 import { pick } from "../random.ts";
 import type { Ask, Random, SystemNode } from "../types.ts";
-import { rest, sleep } from "../wait.ts";
+import { rest, sleep } from "../sleep.ts";
 import type { Recorder } from "./recorder.ts";
 import { Session } from "./session.ts";
 import type { Call, Outcome, WorkloadRun } from "./types.ts";

@@ -10,8 +10,8 @@ import type { Json, TxnOutput, TxnStepResult } from "../../checker/mod.ts";
 import { draw } from "../random.ts";
 import type { Random } from "../types.ts";
 import { placeOf, undecided } from "./kv_calls.ts";
-import { cyclesIn, type ListStep, listTransactions } from "./list_judge.ts";
-import { Rotation } from "./rotation.ts";
+import { cyclesIn, type ListStep, listTransactions } from "./list_append_checker.ts";
+import { Rotation } from "./key_rotation.ts";
 import { isTagged, keyIn, txnOutput, txnRequest } from "./txn_calls.ts";
 import type {
   Call,

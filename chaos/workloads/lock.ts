@@ -7,7 +7,7 @@
 import type { Json } from "../../checker/mod.ts";
 import { draw, pick } from "../random.ts";
 import type { Random } from "../types.ts";
-import { sleep } from "../wait.ts";
+import { sleep } from "../sleep.ts";
 import { addition, findMiscounts, reading } from "./counter.ts";
 import { postRequest, undecided } from "./kv_calls.ts";
 import type { Request, Session } from "./session.ts";

@@ -6,9 +6,9 @@
 // gets a definite response (invariant: outcome-per-call).
 
 import type { Json } from "../../checker/mod.ts";
-import { ContractError } from "../contract.ts";
+import { ContractError } from "../api_probe.ts";
 import type { Ask, SystemNode } from "../types.ts";
-import { sleep } from "../wait.ts";
+import { sleep } from "../sleep.ts";
 
 /** An HTTP request that can be sent to any node. */
 export interface Request {

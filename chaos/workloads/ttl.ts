@@ -6,7 +6,7 @@
 //   store accepts writes again.
 
 import { kv, type KvInput, type KvOutput } from "../../checker/mod.ts";
-import { SEEN_WITHIN_MS } from "../observe.ts";
+import { SEEN_WITHIN_MS } from "../leader_observer.ts";
 import { draw, pick } from "../random.ts";
 import type { Fault, Leases, Random } from "../types.ts";
 import { kvCall } from "./kv_calls.ts";

@@ -7,8 +7,8 @@ import { draw, pick } from "../random.ts";
 import type { Random } from "../types.ts";
 import { kvCall } from "./kv_calls.ts";
 import { isTagged, keyIn, kvTxnByGroup, ofGroup, txnCall } from "./txn_calls.ts";
-import { registerCycles } from "./register_judge.ts";
-import { Rotation } from "./rotation.ts";
+import { registerCycles } from "./rw_register_checker.ts";
+import { Rotation } from "./key_rotation.ts";
 import type {
   Call,
   Evidence,

@@ -4,7 +4,7 @@
 import type { AnyModel, AnyNondeterministicModel, Json, Operation } from "../../checker/mod.ts";
 import type { Fault, Figure, Leases, Random, SystemNode, Workload } from "../types.ts";
 import type { MaelstromOptions } from "../maelstrom/options.ts";
-import type { Election } from "../observe.ts";
+import type { Election } from "../leader_observer.ts";
 import type { Session } from "./session.ts";
 
 /** Outcome of a call, as in Jepsen. `ok`: it took effect. `fail`: it did not. `info`: unknown. */

@@ -4,7 +4,7 @@
 import type { Json, WatchedEvent, WatchPosition } from "../../checker/mod.ts";
 import { pick } from "../random.ts";
 import type { Random, SystemNode } from "../types.ts";
-import { rest } from "../wait.ts";
+import { rest } from "../sleep.ts";
 import { eventsOf, type StreamEvent } from "./event_stream.ts";
 
 /**

@@ -15,8 +15,8 @@ import {
 } from "../transactions/mod.ts";
 import { renderTransactionsPage } from "../transactions/page.ts";
 import { TransactionReader } from "../transactions/reader.ts";
-import type { TransactionRecord } from "../transactions/record.ts";
-import { describeTransaction } from "../transactions/words.ts";
+import type { TransactionRecord } from "../transactions/columnar_history.ts";
+import { describeTransaction } from "../transactions/format.ts";
 import { openHistory } from "./files.ts";
 import type { CliOptions } from "./options.ts";
 

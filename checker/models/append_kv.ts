@@ -2,9 +2,9 @@
 // returns the value, `put` replaces it, and `append` extends it.
 
 import { isKnown } from "../history/types.ts";
-import { overCells } from "./cells.ts";
+import { overCells } from "./independent_cells.ts";
 import type { Model } from "./model.ts";
-import { type AppendKvOperation, overReadTexts, readParts } from "./read_texts.ts";
+import { type AppendKvOperation, overReadTexts, readParts } from "./append_kv_prefixes.ts";
 import { badFunction, show } from "./values.ts";
 
 /** Creates the model. Keys are independent, so the state is the value of a single key. */

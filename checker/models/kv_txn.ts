@@ -8,7 +8,7 @@ import { isKnown, type Json, type Operation } from "../history/types.ts";
 import type { NondeterministicModel } from "./model.ts";
 import { kv, type KvInput, type KvOperation, type KvOutput, statusOf } from "./kv.ts";
 import { type Comparison, type RevisionRef, Revisions } from "./revisions.ts";
-import { placeByKeys } from "./txn_places.ts";
+import { placeByKeys } from "./txn_partitioning.ts";
 import { badFunction, canonical, equalValues, fieldsOf, show } from "./values.ts";
 
 /** A transaction condition. A missing key has revision 0, and only `!=` is true of its value. */

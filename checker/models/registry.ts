@@ -10,7 +10,7 @@ import type { AnyModel, AnyNondeterministicModel } from "./model.ts";
 import { multiRegister } from "./multi_register.ts";
 import { casRegister, register } from "./register.ts";
 import { set } from "./set.ts";
-import { bank, counter, totalQueue } from "./totals.ts";
+import { bank, counter, totalQueue } from "./aggregate_checkers.ts";
 import { fieldsOf, show } from "./values.ts";
 
 /** Serializable reference to a built-in model and its initial value. */

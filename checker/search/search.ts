@@ -17,7 +17,7 @@
 // - A configuration is pruned if `Model.hopeless` holds for a pending operation.
 
 import { Configurations, type PagePool } from "./configurations.ts";
-import type { Problem } from "./problem.ts";
+import type { Problem } from "./encoded_history.ts";
 import { IMPOSSIBLE, StateTable } from "./states.ts";
 
 export type SearchOutcome = "linearizable" | "illegal" | "steps-exhausted" | "memory-exhausted";

@@ -5,7 +5,7 @@ import { HistoryError } from "../history/types.ts";
 import { recordOf } from "../transactions/events.ts";
 import type { ToldTransaction, TransactionModel } from "../transactions/mod.ts";
 import { TransactionReader } from "../transactions/reader.ts";
-import type { TransactionRecord } from "../transactions/record.ts";
+import type { TransactionRecord } from "../transactions/columnar_history.ts";
 
 function tell(record: TransactionRecord): Omit<ToldTransaction, "line">[] {
   return Array.from({ length: record.length }, (_, t) => {

@@ -23,9 +23,9 @@ import { recordOf } from "./events.ts";
 import { Findings } from "./findings.ts";
 import { GraphBuilder } from "./graph.ts";
 import { ListAnalysis } from "./lists.ts";
-import { FAIL, INFO, TransactionRecord } from "./record.ts";
+import { FAIL, INFO, TransactionRecord } from "./columnar_history.ts";
 import { RegisterAnalysis } from "./registers.ts";
-import { addTime } from "./time.ts";
+import { addTime } from "./realtime_order.ts";
 import type { TransactionInput, TransactionOptions, TransactionVerdict } from "./types.ts";
 
 const EXAMPLES_MAX_DEFAULT = 10;

@@ -35,9 +35,9 @@ import {
   WR,
   WW,
 } from "./graph.ts";
-import type { TransactionRecord } from "./record.ts";
+import type { TransactionRecord } from "./columnar_history.ts";
 import type { Anomaly, Dependency } from "./types.ts";
-import { describeValue } from "./words.ts";
+import { describeValue } from "./format.ts";
 
 /** Cycle classes, most severe first. */
 const CLASSES: readonly DataCycle[] = [

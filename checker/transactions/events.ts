@@ -16,7 +16,7 @@ import {
   TransactionRecord,
   unknownStep,
   WRITE,
-} from "./record.ts";
+} from "./columnar_history.ts";
 import type { TransactionInput, TransactionModel } from "./types.ts";
 
 const EVENT_TYPES: ReadonlySet<unknown> = new Set(["invoke", "ok", "fail", "info"]);

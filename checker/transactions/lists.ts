@@ -9,10 +9,10 @@ import type { Analysis, Reason } from "./analysis.ts";
 import type { Step } from "./cycle_search.ts";
 import type { Findings } from "./findings.ts";
 import { type GraphBuilder, RW, WR, WW } from "./graph.ts";
-import { FAIL, OK, READ, type TransactionRecord, UNSEEN, WRITE } from "./record.ts";
+import { FAIL, OK, READ, type TransactionRecord, UNSEEN, WRITE } from "./columnar_history.ts";
 import type { ToldTransaction } from "./types.ts";
-import { describeValue as show } from "./words.ts";
-import { Writers } from "./writers.ts";
+import { describeValue as show } from "./format.ts";
+import { Writers } from "./write_index.ts";
 
 const NONE = -1;
 

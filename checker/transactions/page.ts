@@ -4,9 +4,9 @@
 import { escapeHtml } from "../html/page.ts";
 import { STYLE } from "../html/style.ts";
 import { type AnomalyType, ruledOut, weakestOf } from "./consistency.ts";
-import { drawCycle, PICTURE_STYLE } from "./picture.ts";
+import { drawCycle, PICTURE_STYLE } from "./cycle_svg.ts";
 import type { Anomaly, TransactionVerdict } from "./types.ts";
-import { describePlace, describeSteps } from "./words.ts";
+import { describePlace, describeSteps } from "./format.ts";
 
 const PAGE_STYLE = `
 tbody tr { cursor: auto; } h2 { font-size: 17px; margin: 28px 0 4px; }

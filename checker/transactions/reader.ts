@@ -18,7 +18,7 @@ import {
   stepKindOf,
   type TransactionRecord,
   WRITE,
-} from "./record.ts";
+} from "./columnar_history.ts";
 import type { TransactionInput, TransactionModel } from "./types.ts";
 
 /**

@@ -8,7 +8,7 @@ import { Column, PairTable } from "./columns.ts";
 import type { Step } from "./cycle_search.ts";
 import type { Findings } from "./findings.ts";
 import { type GraphBuilder, RW, VIA, WR, WW } from "./graph.ts";
-import { FAIL, NIL, OK, type TransactionRecord, UNSEEN, WRITE } from "./record.ts";
+import { FAIL, NIL, OK, type TransactionRecord, UNSEEN, WRITE } from "./columnar_history.ts";
 import type { VersionOrder } from "./consistency.ts";
 import { contradictionOf, type Touch } from "./version_contradictions.ts";
 import {
@@ -19,8 +19,8 @@ import {
   VersionPairs,
   type VersionSource,
 } from "./version_orders.ts";
-import { describeValue as show } from "./words.ts";
-import { Writers } from "./writers.ts";
+import { describeValue as show } from "./format.ts";
+import { Writers } from "./write_index.ts";
 
 const NONE = -1;
 

@@ -5,7 +5,7 @@
 import { isKnown, type Operation, type PartitionKey } from "../history/types.ts";
 import type { AnyModel } from "../models/model.ts";
 import { PagePool } from "../search/configurations.ts";
-import { layOut } from "../search/problem.ts";
+import { layOut } from "../search/encoded_history.ts";
 import { Search } from "../search/search.ts";
 import {
   type Budget,

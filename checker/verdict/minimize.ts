@@ -16,7 +16,7 @@
 import { isKnown, type Operation } from "../history/types.ts";
 import type { AnyModel } from "../models/model.ts";
 import type { PagePool } from "../search/configurations.ts";
-import { layOut } from "../search/problem.ts";
+import { layOut } from "../search/encoded_history.ts";
 import { Search } from "../search/search.ts";
 
 /** Resource limits shared by all searches of one minimization. */

@@ -13,9 +13,9 @@ export type Method =
   | "queue"
   /** Fast path for grow-only sets (`search/set.ts`). */
   | "set"
-  /** Detection of a stale read or a read of an unwritten value (`search/sources.ts`). */
+  /** Detection of a stale read or a read of an unwritten value (`search/unwritten_reads.ts`). */
   | "sources"
-  /** Verification of call order or applied order (`search/witness.ts`). */
+  /** Verification of call order or applied order (`search/candidate_order.ts`). */
   | "witness"
   /** The Wing-Gong-Lowe search (`search/search.ts`). */
   | "search"

@@ -9,11 +9,11 @@
 // it.
 
 import type { Content } from "../../src/backup/mod.ts";
-import { residentBytes, TestCluster, type TestNode } from "../../test/support/cluster.ts";
+import { residentBytes, TestCluster, type TestNode } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
 import { fill } from "./support/fill.ts";
 import { h2load } from "./support/h2load.ts";
-import { flagsOf } from "./support/numbers.ts";
+import { flagsOf } from "./support/flags.ts";
 import { OpenLoop, shotsRow } from "./support/open_loop.ts";
 import { printTable, writeJson } from "./support/report.ts";
 

@@ -4,9 +4,9 @@
 //   deno task bench:client [PART…] [--seconds N]
 
 import { connect, type Kv } from "../../src/client/mod.ts";
-import { clusterView, residentBytes, TestCluster } from "../../test/support/cluster.ts";
+import { clusterView, residentBytes, TestCluster } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
-import { besideRedis } from "./beside_redis.ts";
+import { besideRedis } from "./sdk_vs_ioredis.ts";
 import {
   closedLoop as loop,
   inTurns,
@@ -17,7 +17,7 @@ import {
   ratio,
 } from "./support/measure.ts";
 import { fill } from "./support/fill.ts";
-import { partsAndFlags } from "./support/numbers.ts";
+import { partsAndFlags } from "./support/flags.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
 const HELP = `Usage: deno task bench:client [PART…] [options]

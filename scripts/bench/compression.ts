@@ -3,10 +3,10 @@
 //
 //   deno run -A scripts/bench/compression.ts [--sizes 1024,4096,16384,65536] [--seconds 2] [--nodes 3]
 
-import { peakResidentBytes, TestCluster } from "../../test/support/cluster.ts";
+import { peakResidentBytes, TestCluster } from "../support/cluster.ts";
 import { fill } from "./support/fill.ts";
 import { h2load } from "./support/h2load.ts";
-import { flagsOf } from "./support/numbers.ts";
+import { flagsOf } from "./support/flags.ts";
 import { printTable } from "./support/report.ts";
 
 const CONNECTIONS = 16;

@@ -4,9 +4,9 @@
 //   deno task bench:copies [--copies 50] [--seconds 10] [--partitions 8]
 
 import { connect } from "../../src/client/mod.ts";
-import { cpuMs, TestCluster } from "../../test/support/cluster.ts";
+import { cpuMs, TestCluster } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
-import { flagsOf } from "./support/numbers.ts";
+import { flagsOf } from "./support/flags.ts";
 
 const KEYS = 1000;
 

@@ -8,10 +8,10 @@
 // the ratios.
 
 import { existsSync } from "node:fs";
-import { cpuMs, type TestCluster, type TestNode } from "../../test/support/cluster.ts";
+import { cpuMs, type TestCluster, type TestNode } from "../support/cluster.ts";
 import { fill } from "./support/fill.ts";
 import { inTurns, type Loop, median, ratio } from "./support/measure.ts";
-import { flagsOf } from "./support/numbers.ts";
+import { flagsOf } from "./support/flags.ts";
 import { needPrograms } from "./support/programs.ts";
 import { redisBenchmarkFor } from "./support/redis_benchmark.ts";
 import { printTable, writeJson } from "./support/report.ts";

@@ -4,9 +4,9 @@
 //
 //   deno task bench:counters [--seconds 3] [--rounds 4]
 
-import { TestCluster } from "../../test/support/cluster.ts";
+import { TestCluster } from "../support/cluster.ts";
 import { closedLoop, inTurns, type Loop, median, ratio, timeMs } from "./support/measure.ts";
-import { flagsOf } from "./support/numbers.ts";
+import { flagsOf } from "./support/flags.ts";
 
 const CLIENTS = 64;
 const RATE_MIN = 0.6;

@@ -5,12 +5,12 @@
 // plain HTTP/1.1 with one connection per request in flight. etcd is loaded over one multiplexed gRPC
 // connection per node, as its own clients connect. Ratios are medians over alternating rounds.
 
-import { cpuMs, TestCluster } from "../../test/support/cluster.ts";
+import { cpuMs, TestCluster } from "../support/cluster.ts";
 import { EtcdCluster, grpcBody, grpcTxnBody } from "./support/etcd.ts";
 import { GrpcConnection } from "./support/grpc_connection.ts";
 import { HttpConnection, type HttpRequest } from "./support/http_connection.ts";
 import { closedLoop, inTurns, median, ratio } from "./support/measure.ts";
-import { flagsOf } from "./support/numbers.ts";
+import { flagsOf } from "./support/flags.ts";
 import { needPrograms } from "./support/programs.ts";
 import { printTable, writeJson } from "./support/report.ts";
 

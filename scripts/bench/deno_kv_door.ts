@@ -6,9 +6,9 @@
 //   deno task bench:deno-kv [--rounds 3] [--seconds 3]
 
 import { sleep } from "../support/wait.ts";
-import { cpuMs, TestCluster } from "../../test/support/cluster.ts";
+import { cpuMs, TestCluster } from "../support/cluster.ts";
 import { closedLoop, inTurns, median } from "./support/measure.ts";
-import { flagsOf } from "./support/numbers.ts";
+import { flagsOf } from "./support/flags.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
 const KEYS = 10_000;

@@ -4,9 +4,9 @@
 //
 //   deno task bench:durability [ROUNDS]
 
-import { TestCluster } from "../../test/support/cluster.ts";
+import { TestCluster } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
-import { numbersOf } from "./support/numbers.ts";
+import { numbersOf } from "./support/flags.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
 const [[ROUNDS]] = numbersOf("deno task bench:durability [ROUNDS]", "20");

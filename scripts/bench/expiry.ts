@@ -6,11 +6,11 @@
 //
 // `--seconds` is the time allowed for loading the keys.
 
-import { TestCluster } from "../../test/support/cluster.ts";
+import { TestCluster } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
 import { putAll } from "./support/fill.ts";
 import { quantile } from "./support/measure.ts";
-import { flagsOf } from "./support/numbers.ts";
+import { flagsOf } from "./support/flags.ts";
 
 const BATCH = 1000;
 const BASELINE_MS = 3000;

@@ -4,11 +4,11 @@
 //
 //   deno task bench:failover [ROUNDS]
 
-import { TestCluster, type TestNode } from "../../test/support/cluster.ts";
+import { TestCluster, type TestNode } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
 import { median } from "./support/measure.ts";
-import { numbersOf } from "./support/numbers.ts";
-import { RelayedCluster } from "./support/relayed.ts";
+import { numbersOf } from "./support/flags.ts";
+import { RelayedCluster } from "./support/proxied_cluster.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
 const [[ROUNDS]] = numbersOf("deno task bench:failover [ROUNDS]", "20");

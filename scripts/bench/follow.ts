@@ -5,10 +5,10 @@
 //   deno task bench:follow [--keys 20000] [--seconds 15] [--writers 8]
 
 import { connect, type Kv } from "../../src/client/mod.ts";
-import { TestCluster } from "../../test/support/cluster.ts";
+import { TestCluster } from "../support/cluster.ts";
 import { sleep, until } from "../support/wait.ts";
 import { fill } from "./support/fill.ts";
-import { flagsOf } from "./support/numbers.ts";
+import { flagsOf } from "./support/flags.ts";
 import { writeJson } from "./support/report.ts";
 
 const MAIN = decodeURIComponent(new URL("../../src/cli/main.ts", import.meta.url).pathname);

@@ -4,10 +4,10 @@
 //
 //   deno task bench:jobs [--jobs N] [--rounds N]
 
-import { TestCluster } from "../../test/support/cluster.ts";
+import { TestCluster } from "../support/cluster.ts";
 import { until } from "../support/wait.ts";
 import { inTurns, median, ratio, timeMs } from "./support/measure.ts";
-import { flagsOf } from "./support/numbers.ts";
+import { flagsOf } from "./support/flags.ts";
 import { needPrograms } from "./support/programs.ts";
 import { answers, RedisServer } from "./support/redis_server.ts";
 import { printTable, writeJson } from "./support/report.ts";

@@ -7,11 +7,11 @@
 // task's V8 flags prevent old-generation collections in this process, because those pauses exceeded
 // the nodes' latency.
 
-import type { TestCluster } from "../../test/support/cluster.ts";
+import type { TestCluster } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
 import { fill } from "./support/fill.ts";
 import { inTurns } from "./support/measure.ts";
-import { flagsOf } from "./support/numbers.ts";
+import { flagsOf } from "./support/flags.ts";
 import { OpenLoop, shotsRow } from "./support/open_loop.ts";
 import { printTable, writeJson } from "./support/report.ts";
 import { startVersions } from "./support/versions.ts";

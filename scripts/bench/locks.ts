@@ -5,10 +5,10 @@
 //   deno task bench:locks [--seconds 5] [--rounds 3] [--clients 8] [--kills 4]
 
 import { connect } from "../../src/client/mod.ts";
-import { TestCluster } from "../../test/support/cluster.ts";
+import { TestCluster } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
 import { closedLoop, inTurns, median, ratio } from "./support/measure.ts";
-import { flagsOf } from "./support/numbers.ts";
+import { flagsOf } from "./support/flags.ts";
 
 const HANDOVERS_PER_SECOND_MIN = 300;
 const COUNTING_CLIENTS = 64;

@@ -6,10 +6,10 @@
 
 import { createHash } from "node:crypto";
 import { until } from "../support/wait.ts";
-import { TestCluster, type TestNode } from "../../test/support/cluster.ts";
+import { TestCluster, type TestNode } from "../support/cluster.ts";
 import { h2load } from "./support/h2load.ts";
 import { inTurns, median } from "./support/measure.ts";
-import { numbersOf } from "./support/numbers.ts";
+import { numbersOf } from "./support/flags.ts";
 import { needPrograms } from "./support/programs.ts";
 import { printTable, writeJson } from "./support/report.ts";
 

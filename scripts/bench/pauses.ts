@@ -4,7 +4,7 @@
 //
 //   deno task bench:pauses [KEYS] [VALUE_BYTES]
 
-import { numbersOf } from "./support/numbers.ts";
+import { numbersOf } from "./support/flags.ts";
 import { printTable, writeJson } from "./support/report.ts";
 import { imageChunks, Store, type StoreState } from "../../src/store/mod.ts";
 import { type EncodedPut, Records } from "../../src/store/records/records.ts";

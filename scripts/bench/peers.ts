@@ -8,19 +8,19 @@
 //   generator repeats one request.
 // - "One process": concurrent calls through the SDK, compared with as many gRPC streams on one
 //   connection.
-// - The no-consensus baseline (`ceiling.ts`) and Deno KV.
+// - The no-consensus baseline (`no_consensus_baseline.ts`) and Deno KV.
 //
 // Usage: `deno task bench:peers [ROUNDS [SECONDS [CONNECTIONS,…]]]`.
 
 import { freePorts } from "../support/ports.ts";
 import { until } from "../support/wait.ts";
-import { TestCluster } from "../../test/support/cluster.ts";
+import { TestCluster } from "../support/cluster.ts";
 import { ClientLoader } from "./support/client_load.ts";
 import { EtcdCluster } from "./support/etcd.ts";
 import { loadEtcd } from "./support/etcd_load.ts";
 import { h2load } from "./support/h2load.ts";
 import { median, ratio } from "./support/measure.ts";
-import { numbersOf } from "./support/numbers.ts";
+import { numbersOf } from "./support/flags.ts";
 import { Background, hasPrograms, needPrograms } from "./support/programs.ts";
 import { printTable, writeJson } from "./support/report.ts";
 import { wrk } from "./support/wrk.ts";
@@ -151,7 +151,7 @@ async function startCeiling(): Promise<Contender> {
   const dir = Deno.makeTempDirSync({ dir: files });
   const [http, ...peers] = freePorts(3);
   const followers = peers.map((port, i) =>
-    script("ceiling.ts", "follower", String(port), `${dir}/f${i}`)
+    script("no_consensus_baseline.ts", "follower", String(port), `${dir}/f${i}`)
   );
   for (const port of peers) {
     await until("a follower listens", 60_000, async () => {
@@ -160,7 +160,13 @@ async function startCeiling(): Promise<Contender> {
       return probe !== undefined;
     });
   }
-  const leader = script("ceiling.ts", "leader", String(http), `${dir}/l`, ...peers.map(String));
+  const leader = script(
+    "no_consensus_baseline.ts",
+    "leader",
+    String(http),
+    `${dir}/l`,
+    ...peers.map(String),
+  );
   return startScripts("ceiling", http, [leader, ...followers]);
 }
 

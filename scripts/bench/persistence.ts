@@ -3,10 +3,10 @@
 //
 //   deno task bench:persistence [ROUNDS [SECONDS]]
 
-import { TestCluster } from "../../test/support/cluster.ts";
+import { TestCluster } from "../support/cluster.ts";
 import { h2load } from "./support/h2load.ts";
 import { median, ratio } from "./support/measure.ts";
-import { numbersOf } from "./support/numbers.ts";
+import { numbersOf } from "./support/flags.ts";
 import { needPrograms } from "./support/programs.ts";
 import { printTable, writeJson } from "./support/report.ts";
 

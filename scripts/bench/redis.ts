@@ -7,12 +7,12 @@
 // With a single partition, the load goes directly to the leader, because
 // `redis-benchmark --cluster` rejects a cluster in which only one node has slots.
 
-import { cpuMs, TestCluster } from "../../test/support/cluster.ts";
+import { cpuMs, TestCluster } from "../support/cluster.ts";
 import { until } from "../support/wait.ts";
 import { EtcdCluster } from "./support/etcd.ts";
 import { loadEtcd } from "./support/etcd_load.ts";
 import { inTurns, median } from "./support/measure.ts";
-import { flagsOf } from "./support/numbers.ts";
+import { flagsOf } from "./support/flags.ts";
 import { hasPrograms, needPrograms } from "./support/programs.ts";
 import { redisBenchmarkFor } from "./support/redis_benchmark.ts";
 import { answers, RedisServer } from "./support/redis_server.ts";

@@ -6,9 +6,9 @@
 import { connect, type Kv } from "../../src/client/mod.ts";
 import { sleep } from "../support/wait.ts";
 import { median, timeMs } from "./support/measure.ts";
-import { flagsOf } from "./support/numbers.ts";
-import { Passage } from "./support/passage.ts";
-import { RelayedCluster } from "./support/relayed.ts";
+import { flagsOf } from "./support/flags.ts";
+import { Passage } from "./support/link_delay.ts";
+import { RelayedCluster } from "./support/proxied_cluster.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
 const KEYS = 1000;

@@ -6,7 +6,7 @@
 
 import { freePorts } from "../support/ports.ts";
 import { until } from "../support/wait.ts";
-import { TestCluster, type TestNode } from "../../test/support/cluster.ts";
+import { TestCluster, type TestNode } from "../support/cluster.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
 const PARTITIONS = 8;

@@ -6,14 +6,9 @@
 
 import { run } from "../support/run.ts";
 import { sleep, until } from "../support/wait.ts";
-import {
-  isReady,
-  peakResidentBytes,
-  residentBytes,
-  TestCluster,
-} from "../../test/support/cluster.ts";
+import { isReady, peakResidentBytes, residentBytes, TestCluster } from "../support/cluster.ts";
 import { fill } from "./support/fill.ts";
-import { numbersOf } from "./support/numbers.ts";
+import { numbersOf } from "./support/flags.ts";
 import { printTable, writeJson } from "./support/report.ts";
 import { SNAPSHOT_LOG_BYTES } from "../../src/base/limits.ts";
 

@@ -5,11 +5,11 @@
 //   deno task bench:scale [PART…] [options]
 
 import { sleep, until } from "../support/wait.ts";
-import { cpuMs, residentBytes, type TestCluster } from "../../test/support/cluster.ts";
+import { cpuMs, residentBytes, type TestCluster } from "../support/cluster.ts";
 import { fill } from "./support/fill.ts";
-import { measureGrowths } from "./support/growth.ts";
+import { measureGrowths } from "./support/scale_out.ts";
 import { median } from "./support/measure.ts";
-import { partsAndFlags } from "./support/numbers.ts";
+import { partsAndFlags } from "./support/flags.ts";
 import { needPrograms } from "./support/programs.ts";
 import { printTable, writeJson } from "./support/report.ts";
 import { keysByLeader, startEven, throughput, VALUE, viewOf } from "./support/scale_cluster.ts";

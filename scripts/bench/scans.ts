@@ -4,10 +4,10 @@
 //
 //   deno task bench:scans [--partitions 8,64,1024] [--against CHECKOUT]
 
-import { cpuMs, type TestCluster } from "../../test/support/cluster.ts";
+import { cpuMs, type TestCluster } from "../support/cluster.ts";
 import { fill } from "./support/fill.ts";
 import { closedLoop, inTurns, median, ratio, timeMs } from "./support/measure.ts";
-import { flagsOf } from "./support/numbers.ts";
+import { flagsOf } from "./support/flags.ts";
 import { printTable, writeJson } from "./support/report.ts";
 import { startVersions } from "./support/versions.ts";
 

@@ -7,7 +7,7 @@
 // the node rejects the request for a limit; rejected attempts count, too.
 
 import { parseArgs } from "node:util";
-import { clusterView, peakResidentBytes, TestCluster } from "../../test/support/cluster.ts";
+import { clusterView, peakResidentBytes, TestCluster } from "../support/cluster.ts";
 import { type HttpInput, httpInputs } from "./stalls/http_inputs.ts";
 import { send } from "./stalls/redis_client.ts";
 import { expand, FIXTURES, fixturesOf, largestSize, redisInputs } from "./stalls/redis_inputs.ts";

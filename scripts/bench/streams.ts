@@ -5,10 +5,10 @@
 
 import { NODE_V8_FLAGS } from "../support/node_flags.ts";
 import { sleep, until } from "../support/wait.ts";
-import { cpuMs, residentBytes, TestCluster } from "../../test/support/cluster.ts";
+import { cpuMs, residentBytes, TestCluster } from "../support/cluster.ts";
 import { freePorts } from "../support/ports.ts";
 import { fill } from "./support/fill.ts";
-import { flagsOf } from "./support/numbers.ts";
+import { flagsOf } from "./support/flags.ts";
 import { Background } from "./support/programs.ts";
 
 const VALUE = "v".repeat(128);

@@ -3,10 +3,10 @@
 // times with those of plain keys.
 
 import { Redis } from "ioredis";
-import { residentBytes, TestCluster } from "../../test/support/cluster.ts";
-import { measureCarrying } from "./support/carrying.ts";
+import { residentBytes, TestCluster } from "../support/cluster.ts";
+import { measureCarrying } from "./support/snapshot_transfer.ts";
 import { closedLoop, inTurns } from "./support/measure.ts";
-import { partsAndFlags } from "./support/numbers.ts";
+import { partsAndFlags } from "./support/flags.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
 const FEW = 1_000;

@@ -4,11 +4,11 @@
 //
 //   deno task bench:transactions-across [--seconds 3] [--rounds 5]
 
-import { TestCluster } from "../../test/support/cluster.ts";
+import { TestCluster } from "../support/cluster.ts";
 import { EtcdCluster } from "./support/etcd.ts";
 import { loadEtcd } from "./support/etcd_load.ts";
 import { inTurns, median, ratio, timeMs } from "./support/measure.ts";
-import { flagsOf } from "./support/numbers.ts";
+import { flagsOf } from "./support/flags.ts";
 import { hasPrograms, needPrograms } from "./support/programs.ts";
 import { printTable, writeJson } from "./support/report.ts";
 import { wrk } from "./support/wrk.ts";

@@ -3,7 +3,7 @@
 
 import { type ClusterShape, NodeProcess } from "./node_process.ts";
 import type { NodeSpec } from "./options.ts";
-import { type Observation, observe } from "./observe.ts";
+import { type Observation, observe } from "./poll_status.ts";
 import type { NodeState, NodeStatus } from "./status.ts";
 
 /** Time after which a stopping node is killed. A node's own limit for a graceful stop is 5 s. */

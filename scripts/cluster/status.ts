@@ -1,6 +1,6 @@
 // Derives cluster readiness and the one-line status summary from the nodes' states.
 
-import type { PartitionStatus } from "./observe.ts";
+import type { PartitionStatus } from "./poll_status.ts";
 
 export type NodeState = "starting" | "ready" | "not ready" | "unresponsive" | "ended";
 

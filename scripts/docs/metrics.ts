@@ -1,7 +1,7 @@
 // Renders the metrics reference by scraping a placeholder node that has a value for every metric.
 
-import { metricsDocument } from "../../src/http/metrics_document.ts";
-import { Meters, OPERATIONS } from "../../src/node/meters.ts";
+import { metricsDocument } from "../../src/http/metrics.ts";
+import { Meters, OPERATIONS } from "../../src/node/metrics.ts";
 import type { NodeService } from "../../src/node/service.ts";
 import { code, table } from "./markdown.ts";
 

@@ -2,7 +2,7 @@
 // cluster launcher, it does not infer an interrupt from a sleeping shell, because a wrong guess
 // would abort a test run.
 
-import { watchLauncher } from "../cluster/ancestors.ts";
+import { watchLauncher } from "../cluster/launcher_watch.ts";
 import { killAll } from "./bounded_process.ts";
 
 const POLL_MS = 1_000;

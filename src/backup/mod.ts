@@ -2,6 +2,6 @@
 
 export * from "./block.ts";
 export * from "./content_hash.ts";
-export * from "./documents.ts";
-export * from "./partition_copy.ts";
+export * from "./metadata.ts";
+export * from "./partition_dump.ts";
 export * from "./records.ts";

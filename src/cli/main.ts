@@ -1,6 +1,6 @@
 // Entry point of the `kv` command-line client (`deno task kv`).
 
-import { enterCallersFolder } from "./callers_folder.ts";
+import { enterCallersFolder } from "./initial_cwd.ts";
 import { processIo } from "./io.ts";
 import { runCommandLine } from "./program.ts";
 

@@ -8,7 +8,7 @@ import { addClusterCommands } from "./commands/cluster.ts";
 import { addCoordinationCommands } from "./commands/coordination.ts";
 import { addCompletionCommand } from "./commands/completion.ts";
 import { addDenoKvCommands } from "./commands/deno_kv.ts";
-import { addDumpCommands } from "./commands/dump.ts";
+import { addDumpCommands } from "./commands/export.ts";
 import { addFollowCommand } from "./commands/follow.ts";
 import { addReadCommands } from "./commands/read.ts";
 import { addTopCommand } from "./commands/top.ts";

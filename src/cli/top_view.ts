@@ -2,7 +2,7 @@
 
 import type { ClusterView } from "../client/mod.ts";
 import { durationText, fitted, grouped, tableLines } from "./format.ts";
-import { newestOf, type NodeAnswer } from "./nodes.ts";
+import { newestOf, type NodeAnswer } from "./endpoints.ts";
 
 /** One sample of all nodes. */
 export interface Look {

@@ -3,7 +3,7 @@
 import type { Call } from "./calls/call.ts";
 import type { PooledNode } from "./calls/node_pool.ts";
 import type { AttemptEvent } from "./types.ts";
-import { type Answer, verdictOf } from "./calls/verdict.ts";
+import { type Answer, verdictOf } from "./calls/retry_policy.ts";
 
 /** Describes attempt `number` of a call. `result` is the attempt's response or its error. */
 export function attemptEvent(

@@ -1,9 +1,9 @@
 // Polls for changes with `GET /watch?until=now`, a finite event stream. A truncated response is
 // discarded entirely (invariant: apply-complete-polls).
 
-import type { Caller } from "./calls/caller.ts";
+import type { Caller } from "./calls/call_executor.ts";
 import { PontoonError } from "./error.ts";
-import { latin1OfBound, withQuery } from "./forms/key.ts";
+import { latin1OfBound, withQuery } from "./encoding/key.ts";
 import { partitionOfPrefix } from "./list.ts";
 import { EventParser, type ServerEvent } from "./watches/sse.ts";
 import type { CallOptions, Change, Changes, ChangesOptions, WatchSelector } from "./types.ts";

@@ -1,10 +1,10 @@
 // Range deletion. The cluster deletes the keys incrementally, and the call waits for completion,
 // using one idempotency key for all attempts.
 
-import type { Caller } from "./calls/caller.ts";
+import type { Caller } from "./calls/call_executor.ts";
 import { TIMEOUT_MS_MAX } from "./calls/failures.ts";
-import { selectorOf } from "./arguments.ts";
-import { type Key, withQuery } from "./forms/key.ts";
+import { selectorOf } from "./validate_options.ts";
+import { type Key, withQuery } from "./encoding/key.ts";
 import { selectorParameters } from "./list.ts";
 import { randomId } from "./calls/session.ts";
 import type { CallOptions, ListSelector } from "./types.ts";

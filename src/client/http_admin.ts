@@ -1,10 +1,10 @@
 // Implements `Admin` over the HTTP API. A change that may have been applied is never retried.
 
 import type { Admin, ClusterView } from "./admin.ts";
-import type { Caller } from "./calls/caller.ts";
+import type { Caller } from "./calls/call_executor.ts";
 import { PontoonError } from "./error.ts";
 import type { CallOptions } from "./types.ts";
-import { type Answer, type Verdict, verdictOf } from "./calls/verdict.ts";
+import { type Answer, type Verdict, verdictOf } from "./calls/retry_policy.ts";
 
 export class HttpAdmin implements Admin {
   readonly #caller: Caller;

@@ -1,9 +1,9 @@
 // Options and results of increments. Integers are `bigint` in the API and decimal strings on the
 // wire, so that no precision is lost.
 
-import { ttlSeconds } from "./forms/records.ts";
+import { ttlSeconds } from "./encoding/records.ts";
 import type { Conflict, DeleteOptions, Revision } from "./types.ts";
-import type { Answer } from "./calls/verdict.ts";
+import type { Answer } from "./calls/retry_policy.ts";
 
 /** Options for an increment. All numbers are signed 64-bit integers. */
 export interface IncrementOptions extends DeleteOptions {

@@ -3,7 +3,7 @@
 
 import { capital, dataPartitions, type Finding, isSilent, sinceLast, voters } from "./finding.ts";
 import type { DashboardView, MemberRow, PartitionRow } from "./view.ts";
-import { bytes, counted, duration, list, partitionsText } from "./words.ts";
+import { bytes, counted, duration, list, partitionsText } from "./format.ts";
 
 /** Lag at which a replica is reported as catching up. Less is normal under load. */
 const BEHIND_ENTRIES = 10_000;

@@ -19,9 +19,9 @@ import {
   movesUnderWay,
   versionsApart,
   wrongClocks,
-} from "./notes.ts";
+} from "./notices.ts";
 import type { DashboardView } from "./view.ts";
-import { counted } from "./words.ts";
+import { counted } from "./format.ts";
 
 export type { Tone } from "./finding.ts";
 

@@ -3,7 +3,7 @@
 
 import type { Expiry, IncrementOperation, Key } from "../store/types.ts";
 import { jsonOf } from "./json/document.ts";
-import { TTL_SECONDS_MAX, TTL_SECONDS_MIN } from "./keys/time_to_live.ts";
+import { TTL_SECONDS_MAX, TTL_SECONDS_MIN } from "./keys/ttl.ts";
 import { RequestError } from "./problem.ts";
 import { TEXT_TYPE } from "./value_format.ts";
 

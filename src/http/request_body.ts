@@ -4,7 +4,7 @@
 import { concatBytes, NO_BYTES } from "../base/bytes.ts";
 import { BODY_WHOLE_SIZE_BYTES_MAX } from "../base/limits.ts";
 import type { Clock, TimerHandle } from "../platform/ports.ts";
-import { type StepClock, stepClockOf } from "../node/step_clock.ts";
+import { type StepClock, stepClockOf } from "../node/coarse_clock.ts";
 import { RequestError } from "./problem.ts";
 
 /** Frequency of the shared timeout check. A stall is detected up to a quarter of `idleMs` late. */

@@ -73,7 +73,7 @@ export class RequestHeaders {
 
 /**
  * Matches an ETag: a revision, optionally with a representation and a cluster ID suffix (see
- * `cluster_mark.ts`).
+ * `cluster_id_suffix.ts`).
  */
 const ENTITY_TAG = /^"(0|[1-9]\d{0,15})(?:\.(?:json|zstd)(?:\.([0-9a-f]{8}))?)?"$/;
 

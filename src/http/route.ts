@@ -1,14 +1,14 @@
 // Types for the entries of the route table (`routes.ts`) and for their handlers.
 
-import type { Operation } from "../node/meters.ts";
+import type { Operation } from "../node/metrics.ts";
 import type { KvConnectRoutes } from "../kv_connect/mod.ts";
 import type { Role } from "../auth/mod.ts";
 import type { BackupRoutes } from "./backup/backup_routes.ts";
 import type { DashboardRoutes } from "./dashboard/routes.ts";
-import type { RouteDescription, SchemaRoute } from "./description/checked_route.ts";
+import type { RouteDescription, SchemaRoute } from "./openapi/schema_route.ts";
 import type { KeyRoutes } from "./keys/key_routes.ts";
-import type { RouteParts } from "./parts.ts";
-import type { RouteTarget } from "./route_target.ts";
+import type { RouteParts } from "./context.ts";
+import type { RouteTarget } from "./route_context.ts";
 import type { WatchRoute } from "./watch/watch_route.ts";
 
 /** Path template of a key, and the prefix of its subresources such as `/ttl`. */

@@ -1,7 +1,7 @@
 // Executes KV Connect reads and atomic writes on the node's service. Each request takes effect
 // atomically in the database's partition.
 //
-// The generation of each database (see `database.ts`) is cached. Every read fetches it along with
+// The generation of each database (see `key_layout.ts`) is cached. Every read fetches it along with
 // the entries, and every write is conditional on it, so a stale cache entry is always detected.
 
 import type { PartitionId } from "../base/ids.ts";
@@ -14,7 +14,7 @@ import type {
   WriteAnswer,
 } from "../node/service.ts";
 import { WriteSession } from "../node/write_session.ts";
-import type { Client } from "../node/answers.ts";
+import type { Client } from "../node/response_budget.ts";
 import type { Digest, Random } from "../platform/ports.ts";
 import { plainValue, tableFullText, wholeValue } from "../store/mod.ts";
 import type {
@@ -37,7 +37,7 @@ import {
   readGeneration,
   revisionOf,
   versionstampOf,
-} from "./database.ts";
+} from "./key_layout.ts";
 import {
   type AtomicWrite,
   type Check,
@@ -47,8 +47,8 @@ import {
   MutationType,
   type ReadRange,
 } from "./messages.ts";
-import { type Held, isPlainSum, withSums } from "./plain_sums.ts";
-import { Refusal, refusalOf } from "./refusal.ts";
+import { type Held, isPlainSum, withSums } from "./numeric_sums.ts";
+import { Refusal, refusalOf } from "./errors.ts";
 
 export interface DatabasesOptions {
   readonly service: NodeService;

@@ -1,6 +1,6 @@
 // HTTP routes of KV Connect. `POST /kv/NAME` is the metadata exchange, and `snapshot_read`,
 // `atomic_write` and `watch` below it form the data path. Every error becomes a plain-text response
-// with a status that is safe for the client's retry policy (see `refusal.ts`).
+// with a status that is safe for the client's retry policy (see `errors.ts`).
 
 import { CodecError } from "../base/codec.ts";
 import {
@@ -10,9 +10,9 @@ import {
   READ_SIZE_BYTES_MAX,
 } from "../base/limits.ts";
 import type { Clock, Digest, Log, Random } from "../platform/ports.ts";
-import { Database, tagOf } from "./database.ts";
+import { Database, tagOf } from "./key_layout.ts";
 import { Databases, ENTRY_SIZE_BYTES_MAX } from "./databases.ts";
-import type { Answers, Client, LongAnswer } from "../node/answers.ts";
+import type { Answers, Client, LongAnswer } from "../node/response_budget.ts";
 import type { NodeService } from "../node/service.ts";
 import {
   atomicWriteOutput,
@@ -23,8 +23,8 @@ import {
   readWatch,
   snapshotReadOutput,
 } from "./messages.ts";
-import { Pace } from "./pace.ts";
-import { Refusal } from "./refusal.ts";
+import { Pace } from "./response_pacer.ts";
+import { Refusal } from "./errors.ts";
 import { watchFrames } from "./watch.ts";
 
 const PREFIX = "/kv/";

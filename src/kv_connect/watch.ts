@@ -6,10 +6,10 @@
 // is harmless, and no backlog builds up for a slow client.
 
 import type { EventsAnswer, Failure, NodeService } from "../node/service.ts";
-import type { LongAnswer } from "../node/answers.ts";
+import type { LongAnswer } from "../node/response_budget.ts";
 import type { Clock } from "../platform/ports.ts";
 import { WHOLE_REVISION } from "../store/mod.ts";
-import type { Database } from "./database.ts";
+import type { Database } from "./key_layout.ts";
 import type { Databases, Snapshot } from "./databases.ts";
 import { type KvEntry, SIGN_OF_LIFE, watchFrame } from "./messages.ts";
 

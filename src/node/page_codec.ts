@@ -5,7 +5,7 @@
 //             | flags u8 (1 reverse, 2 keys, 4 count, 8 has an end, 16 names a cut)
 //             | limit u32 | size u32 | start: u16 length, bytes | end: u16 length, bytes
 //             | cut name: u16 length, bytes (only with flag 16)
-//   response: the JSON header of forward.ts with `recordCount` and `contentTypes`, then per record:
+//   response: the JSON header of peer_codec.ts with `recordCount` and `contentTypes`, then per record:
 //             key: u16 length, bytes | index in `contentTypes` u16 | revision f64
 //             | create revision f64 | expiry f64 (0 for none) | value (store/value.ts)
 //
@@ -20,7 +20,7 @@ import { BytesReader, BytesWriter, CodecError } from "../base/codec.ts";
 import type { PartitionId } from "../base/ids.ts";
 import { keptRecord, type PageQuery, readStoredBytes, writeRecordValue } from "../store/mod.ts";
 import type { RecordView } from "../store/types.ts";
-import { openAnswer, packedWith, RequestKind } from "./forward.ts";
+import { openAnswer, packedWith, RequestKind } from "./peer_codec.ts";
 import type { Failure, JointPage, PageAnswer, ReadAt } from "./api_types.ts";
 import type { WireRecordList } from "./wire_types.ts";
 

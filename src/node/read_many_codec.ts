@@ -6,7 +6,7 @@
 //              | after the ranges, optionally the size limit in bytes u32
 //   next:      kind u8 = 12 | read ID f64 | items received u32
 //   unchanged: kind u8 = 15 | partition u32 | applied index f64 | u16 count, then key | revision f64
-//   response:  the JSON header of forward.ts, then per item either u8 0 (no such key), or u8 1 | key
+//   response:  the JSON header of peer_codec.ts, then per item either u8 0 (no such key), or u8 1 | key
 //              | content type: u8 length, bytes | revision f64 | create revision f64
 //              | expiry f64 (0 for none) | value (store/value.ts)
 //   key:       u16 length, bytes
@@ -23,7 +23,7 @@ import {
   writeRecordValue,
 } from "../store/mod.ts";
 import type { ManyReadQuery, ManyReadRange, RecordView, SeenKeys } from "../store/types.ts";
-import { openAnswer, packedWith, RequestKind } from "./forward.ts";
+import { openAnswer, packedWith, RequestKind } from "./peer_codec.ts";
 import type { Failure, ManyReadAnswer, ReadAt } from "./api_types.ts";
 
 const REVERSE = 1;

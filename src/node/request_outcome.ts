@@ -2,7 +2,7 @@
 // `none` and can only move to `unknown`, so a later rejection cannot deny an earlier effect
 // (invariant: outcome-per-call).
 
-import { failure } from "./failure.ts";
+import { failure } from "./errors.ts";
 import type { Failure } from "./api_types.ts";
 
 export class RequestOutcome {

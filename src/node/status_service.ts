@@ -2,14 +2,14 @@
 
 import type { LogIndex, NodeId, PartitionId } from "../base/ids.ts";
 import type { ClusterView, Failure, HashesAnswer, RequestOptions } from "./api_types.ts";
-import type { Meters, NodeFigures } from "./meters.ts";
-import type { Happening } from "./report/journal.ts";
-import type { KnownReport } from "./report/overview.ts";
+import type { Meters, NodeFigures } from "./metrics.ts";
+import type { Happening } from "./report/event_log.ts";
+import type { KnownReport } from "./report/report_collector.ts";
 import type { Readiness } from "./report/readiness.ts";
 import type { SlowRequests } from "./report/slow_requests.ts";
-import type { Stoppable } from "./report/stoppable.ts";
+import type { Stoppable } from "./report/safe_to_stop.ts";
 
-/** Cluster-wide status for the dashboard (`report/overview.ts`). */
+/** Cluster-wide status for the dashboard (`report/report_collector.ts`). */
 export interface OverviewSource {
   /**
    * Returns the latest report of each node. Other nodes are included only while a dashboard is

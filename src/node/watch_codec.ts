@@ -3,7 +3,7 @@
 //   request:  kind u8 = 9 | partition u32 | revision f64 | sub-index u32 | wait in ms u32
 //             | filter u8 (0 prefix, 1 key) | prefix or key: u16 length, bytes
 //             | optional, from Level.LongDocuments: documents u8 (0 all, 1 latest)
-//   response: the JSON header of forward.ts with `eventCount`, then per event:
+//   response: the JSON header of peer_codec.ts with `eventCount`, then per event:
 //             revision f64 | sub-index u32 | kind u8 (0 put, 1 delete, 2 expire)
 //             | key: u16 length, bytes
 //             | for a put: create revision f64 | expiry f64 (0 for none)
@@ -13,7 +13,7 @@ import { BytesReader, BytesWriter, CodecError } from "../base/codec.ts";
 import type { PartitionId } from "../base/ids.ts";
 import { readStoredValue, writeStoredValue } from "../store/mod.ts";
 import type { WatchEvent, WatchFilter } from "../store/types.ts";
-import { openAnswer, packedWith, RequestKind } from "./forward.ts";
+import { openAnswer, packedWith, RequestKind } from "./peer_codec.ts";
 import type { EventQuery, EventsAnswer, Failure } from "./api_types.ts";
 
 const KINDS = ["put", "delete", "expire"] as const;

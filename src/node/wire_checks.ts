@@ -7,11 +7,11 @@
 import type { MetaResult } from "../partition/mod.ts";
 import type { ItemsQuery, RecordView } from "../store/types.ts";
 import type * as Api from "./api_types.ts";
-import type { ControlAnswer, ControlQuestion } from "./cluster/control.ts";
-import type { RequestKind } from "./forward.ts";
+import type { ControlAnswer, ControlQuestion } from "./cluster/control_messages.ts";
+import type { RequestKind } from "./peer_codec.ts";
 import type { ManyReadPiece } from "./read_many_codec.ts";
 import type { NodeReport } from "./report/node_report.ts";
-import type { SurveyAnswer } from "./routing/leader_survey.ts";
+import type { SurveyAnswer } from "./routing/leader_discovery.ts";
 import type * as Wire from "./wire_types.ts";
 
 /**

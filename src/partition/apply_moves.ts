@@ -2,7 +2,7 @@
 //
 // 1. `beginMove` records the desired change and allocates new replica IDs (invariant:
 //    ids-never-reused). A partition has at most one move at a time.
-// 2. The group's leader changes its Raft configuration (`intent.ts`) and reports the result through
+// 2. The group's leader changes its Raft configuration (`reconcile.ts`) and reports the result through
 //    `recordConfiguration`.
 // 3. The move ends when the reported configuration matches the target or, after `cancelMove`, the
 //    original voters.
@@ -189,7 +189,7 @@ export function cancelMove(map: ClusterMap, epoch: LogIndex, command: CancelMove
  * Replica IDs are never reused and `confIndex` never decreases, so a configuration that equals a
  * move's target proves that the move is complete. A cancellation is complete only once the
  * configuration's epoch is at least `cancelEpoch`, because until then a leader with an older map
- * could still promote the new replicas. See the epoch fencing in `intent.ts`.
+ * could still promote the new replicas. See the epoch fencing in `reconcile.ts`.
  */
 export function recordConfiguration(
   map: ClusterMap,

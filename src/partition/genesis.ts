@@ -6,7 +6,7 @@
 // single-genesis).
 
 import type { NodeId } from "../base/ids.ts";
-import { FieldReader, jsonBytes, PartitionFormatError, readDocument } from "./json.ts";
+import { FieldReader, jsonBytes, PartitionFormatError, readDocument } from "./strict_json.ts";
 import {
   type ClusterMap,
   GENESIS_INDEX,

@@ -3,7 +3,7 @@
 
 import type { NodeId, PartitionId } from "../base/ids.ts";
 import { balance, spread, type StepRules } from "./balance.ts";
-import { Layout, type LayoutNode } from "./layout.ts";
+import { Layout, type LayoutNode } from "./placement_model.ts";
 import type { MemberDetails } from "./map.ts";
 
 type Candidate = MemberDetails & { readonly nodeId: NodeId };

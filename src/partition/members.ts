@@ -2,7 +2,7 @@
 // record, commands and the map all use these functions, so they accept the same values.
 
 import type { NodeId } from "../base/ids.ts";
-import type { FieldReader } from "./json.ts";
+import type { FieldReader } from "./strict_json.ts";
 import { type Member, type MemberDetails, WEIGHT_MAX } from "./map.ts";
 
 /** Maximum address length: a 253-character DNS name, a colon and a five-digit port. */

@@ -7,7 +7,7 @@ import type { Key } from "../store/types.ts";
 import type { Principal } from "../auth/mod.ts";
 import type { Command } from "./commands/command.ts";
 import type { Listening } from "./push/channels.ts";
-import type { PushReply, Reply, RespVersion } from "./protocol/reply.ts";
+import type { PushReply, Reply, RespVersion } from "../redis_data/resp/reply.ts";
 import type { Tracked } from "./push/tracking.ts";
 
 /** A request with its resolved command, as queued between MULTI and EXEC. */

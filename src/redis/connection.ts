@@ -13,11 +13,11 @@ import { Client, type Line } from "./client.ts";
 import type { RedisContext } from "./context.ts";
 import { UNBLOCKED } from "./blocking/blocking_call.ts";
 import { Pipeline } from "./execution/pipeline.ts";
-import { ErrorReply, type PushReply, type Reply } from "./protocol/reply.ts";
+import { ErrorReply, type PushReply, type Reply } from "../redis_data/resp/reply.ts";
 import { ProtocolError, type Request, RequestParser } from "./protocol/request_parser.ts";
 import { ReadAhead } from "./execution/read_ahead.ts";
-import { ReplyBuffer } from "./protocol/reply_encoder.ts";
-import { REPLY_TOO_LARGE } from "./budget.ts";
+import { ReplyBuffer } from "../redis_data/resp/reply_encoder.ts";
+import { REPLY_TOO_LARGE } from "../redis_data/budget.ts";
 
 /**
  * First words of an HTTP request, which a web page can make a browser send to this port. Like

@@ -7,8 +7,8 @@
 import { latin1FromBytes, utf8Bytes } from "../base/bytes.ts";
 import type { Failure } from "../node/service.ts";
 import type { OperationError } from "../store/types.ts";
-import { CommandError } from "./command_error.ts";
-import { ErrorReply } from "./protocol/reply.ts";
+import { CommandError } from "../redis_data/command_error.ts";
+import { ErrorReply } from "../redis_data/resp/reply.ts";
 
 export const SYNTAX = "ERR syntax error";
 export const NOT_INTEGER = "ERR value is not an integer or out of range";

@@ -5,7 +5,7 @@ import type { PartitionId } from "../base/ids.ts";
 import type { NodeService, RequestOptions } from "../node/service.ts";
 import type { Clock } from "../platform/ports.ts";
 import { pageAfter, type PageQuery } from "../store/mod.ts";
-import { DATABASES, type KeyRange, OTHERS, rangesOfDatabase } from "./databases.ts";
+import { DATABASES, type KeyRange, OTHERS, rangesOfDatabase } from "../redis_data/databases.ts";
 
 /** Time for which counts are cached, because some clients send INFO on every connect. */
 const COUNTED_FOR_MS = 5000;

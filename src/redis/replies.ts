@@ -2,9 +2,9 @@
 
 import type { PartitionTimeMs, TxnOperationResult } from "../store/types.ts";
 import type { Work } from "./commands/command.ts";
-import { CommandError } from "./command_error.ts";
+import { CommandError } from "../redis_data/command_error.ts";
 import { OPERATION_ERRORS } from "./errors.ts";
-import { ErrorReply, type Reply } from "./protocol/reply.ts";
+import { ErrorReply, type Reply } from "../redis_data/resp/reply.ts";
 
 /**
  * Builds a command's reply from its results, or returns the error of its first failed operation.

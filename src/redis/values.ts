@@ -9,11 +9,11 @@ import type { CommandValue, StoredValue } from "../store/mod.ts";
 import { commandValueLength, plainLength, wholeValue } from "../store/mod.ts";
 import type { ContentType, RecordView } from "../store/types.ts";
 import type { Work } from "./commands/command.ts";
-import { CommandError } from "./command_error.ts";
+import { CommandError } from "../redis_data/command_error.ts";
 import { OPERATION_ERRORS, WRONG_TYPE } from "./errors.ts";
-import { DeferredString, type ErrorReply } from "./protocol/reply.ts";
-import { kindOf } from "./structures/structure.ts";
-import { readValue } from "./structures/structures.ts";
+import { DeferredString, type ErrorReply } from "../redis_data/resp/reply.ts";
+import { kindOf } from "../redis_data/codec.ts";
+import { readValue } from "./structures/accessor.ts";
 
 /** A request argument converted to a store value. */
 export interface Written {

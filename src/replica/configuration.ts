@@ -1,5 +1,5 @@
 // A replica's applied Raft configuration, with the log index and map epoch used for epoch fencing
-// (`partition/intent.ts`). It is stored in the WAL and in snapshots.
+// (`partition/reconcile.ts`). It is stored in the WAL and in snapshots.
 //
 //   encoding: ConfState (raft/conf_state_codec.ts) | confIndex f64 | confEpoch f64
 

@@ -1,5 +1,5 @@
 // Packs queued proposals into Raft entries. Independent writes share a batched entry where allowed
-// (`store/entries/shared_entry.ts`), and the result records which changes of each proposal are in
+// (`store/entries/batched_entry.ts`), and the result records which changes of each proposal are in
 // each entry.
 
 import { ChangeCursor, EntryGatherer } from "../store/mod.ts";

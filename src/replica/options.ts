@@ -2,12 +2,12 @@
 
 import type { LogIndex, PartitionId, ReplicaId } from "../base/ids.ts";
 import type { Clock, Log, Random } from "../platform/ports.ts";
-import type { GroupLog, GroupSnapshots, ReplicaLinks } from "./log_port.ts";
-import type { StateMachine } from "./machine.ts";
-import type { NoticeBoard } from "./commit_notices.ts";
-import type { ProposalRounds } from "./proposal_rounds.ts";
-import type { ReadRounds } from "./read_rounds.ts";
-import type { WindowLimits } from "./window_storage.ts";
+import type { GroupLog, GroupSnapshots, ReplicaLinks } from "./storage_interfaces.ts";
+import type { StateMachine } from "./state_machine.ts";
+import type { NoticeBoard } from "./batching/commit_piggyback.ts";
+import type { ProposalRounds } from "./batching/proposal_batcher.ts";
+import type { ReadRounds } from "./batching/read_index_batcher.ts";
+import type { WindowLimits } from "./log_cache.ts";
 
 /**
  * Reason for stopping a replica. `stopping` means that the node is shutting down. `not-leader`

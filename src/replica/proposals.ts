@@ -20,7 +20,7 @@ import {
   type ProposedCommands,
   type ProposedEntry,
 } from "./entries.ts";
-import type { SharedResults } from "./machine.ts";
+import type { SharedResults } from "./state_machine.ts";
 
 /** Final outcome of a proposal. */
 export type ProposalOutcome<Result> =

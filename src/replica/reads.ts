@@ -6,7 +6,7 @@
 // *Invariant:* a read is served only by a round that started after the read arrived.
 
 import type { LogIndex } from "../base/ids.ts";
-import { BatchFill } from "./batch_fill.ts";
+import { BatchFill } from "./batching/batch_policy.ts";
 
 /**
  * Outcome of a read. `ready` means that the state machine has reached the read index and the read

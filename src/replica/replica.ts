@@ -29,17 +29,17 @@ import {
   type Ready,
   Role,
 } from "../raft/mod.ts";
-import { CommitNotices } from "./commit_notices.ts";
+import { CommitNotices } from "./batching/commit_piggyback.ts";
 import { type AppliedConfiguration, isMember } from "./configuration.ts";
-import { Confirmation } from "./confirmation.ts";
-import { newCore } from "./core.ts";
-import { DurableOrder } from "./durable_order.ts";
-import { Electors } from "./electors.ts";
+import { Confirmation } from "./conf_change_barrier.ts";
+import { newCore } from "./create_raw_node.ts";
+import { DurableOrder } from "./storage_ack_queue.ts";
+import { Electors } from "./voter_clocks.ts";
 import { matchOf } from "./followers.ts";
-import { GroupRounds } from "./group_rounds.ts";
-import { GroupSleep } from "./group_sleep.ts";
-import type { SnapshotFile } from "./log_port.ts";
-import type { SharedResults, StateMachine } from "./machine.ts";
+import { GroupRounds } from "./batching/group_batching.ts";
+import { GroupSleep } from "./quiescence.ts";
+import type { SnapshotFile } from "./storage_interfaces.ts";
+import type { SharedResults, StateMachine } from "./state_machine.ts";
 import type { EndReason, ReplicaOptions } from "./options.ts";
 import {
   type Changes,
@@ -50,9 +50,9 @@ import {
 } from "./proposals.ts";
 import { type ReadOutcome, Reads } from "./reads.ts";
 import { Snapshotting } from "./snapshotting.ts";
-import { StateLoading } from "./state_loading.ts";
-import { type RecoveredLog, type WindowLimits, WindowStorage } from "./window_storage.ts";
-import { WorkTimes } from "./work_times.ts";
+import { StateLoading } from "./snapshot_loader.ts";
+import { type RecoveredLog, type WindowLimits, WindowStorage } from "./log_cache.ts";
+import { WorkTimes } from "./stage_timings.ts";
 
 /** Synchronous callbacks through which a replica notifies the node. */
 export interface ReplicaObserver {
@@ -351,7 +351,7 @@ export class Replica<Result = unknown> {
 
   /**
    * Returns true once a quorum durably knows that the current configuration is committed. The first
-   * call proposes the barrier entry. See `confirmation.ts`.
+   * call proposes the barrier entry. See `conf_change_barrier.ts`.
    */
   confirmConfiguration(): boolean {
     if (this.#stopped || !this.isLeader) return false;

@@ -5,10 +5,10 @@
 import { assert } from "../base/assert.ts";
 import type { LogIndex, ReplicaId, Term } from "../base/ids.ts";
 import { type Message, MessageType, newMessage, NO_DATA } from "../raft/mod.ts";
-import type { SnapshotPoint } from "./log_port.ts";
-import type { StateMachine } from "./machine.ts";
+import type { SnapshotPoint } from "./storage_interfaces.ts";
+import type { StateMachine } from "./state_machine.ts";
 import type { ReplicaOptions } from "./options.ts";
-import { metadataOf } from "./window_storage.ts";
+import { metadataOf } from "./log_cache.ts";
 
 /** Delay after a failed snapshot write. An immediate retry would not help on a full disk. */
 const RETRY_MS = 1000;

@@ -8,7 +8,7 @@ import type { LogIndex, PartitionId, Term } from "../base/ids.ts";
 import { type Clock, type Disk, type DiskFile, type Log, type Process } from "../platform/ports.ts";
 import { hasFooterSync, readHeaderSync, SnapshotFileReader } from "./file_reader.ts";
 import { SnapshotFileWriter } from "./file_writer.ts";
-import { Gate } from "./gate.ts";
+import { Gate } from "./semaphore.ts";
 import {
   SnapshotError,
   type SnapshotFile,

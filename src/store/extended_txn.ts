@@ -5,7 +5,7 @@ import { Level } from "../base/levels.ts";
 import { TXN_DOCUMENTS_WORK_BYTES_MAX } from "../base/limits.ts";
 import { Overlay } from "./commands/overlay.ts";
 import { runExtendedTxn, type TxnOutcome } from "./commands/run_txn.ts";
-import { DocumentRenderer } from "./long/documents.ts";
+import { DocumentRenderer } from "./collections/documents.ts";
 import { emitChange, removeKey } from "./mutations.ts";
 import { evaluateCompare } from "./reads.ts";
 import type { PartitionState } from "./state.ts";

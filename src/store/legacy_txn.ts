@@ -7,7 +7,7 @@
 import { TXN_RANGE_KEYS_MAX, VALUE_SIZE_BYTES_MAX_DEFAULT } from "../base/limits.ts";
 import { holdsForLong } from "./commands/run_txn.ts";
 import { newOverlay, newRenderer } from "./extended_txn.ts";
-import type { DocumentRenderer } from "./long/documents.ts";
+import type { DocumentRenderer } from "./collections/documents.ts";
 import { getLiveOrReap, putKey, removeKey } from "./mutations.ts";
 import { evaluateCompare, getRecord, liveInRange } from "./reads.ts";
 import type { PartitionState } from "./state.ts";

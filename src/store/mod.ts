@@ -13,16 +13,16 @@ export {
   stampEnvelope,
 } from "./entries/envelope.ts";
 export { OWNER_SIZE_BYTES } from "./owners.ts";
-export { tableFullText } from "./dedupe.ts";
+export { tableFullText } from "./idempotency_table.ts";
 export { txnLimits } from "./commands/limits.ts";
-export { attemptText } from "./spread/transactions.ts";
-export { heldWithoutRecord, recordRead } from "./commands/kept.ts";
+export { attemptText } from "./txn/participant_state.ts";
+export { heldWithoutRecord, recordRead } from "./commands/cached_result.ts";
 export { mayGrow, maySpan, touchedBy } from "./commands/operations.ts";
 export { UNSIGNED_64_TYPE } from "./commands/numbers.ts";
 export { STAMP_LENGTH } from "./commands/operations/records.ts";
 export { Overlay } from "./commands/overlay.ts";
 export { runExtendedTxn } from "./commands/run_txn.ts";
-export { imageChunks, ImageLoader } from "./image.ts";
+export { imageChunks, ImageLoader } from "./snapshot_codec.ts";
 export {
   contentLength,
   contentOf,
@@ -32,25 +32,30 @@ export {
   writeRecordValue,
 } from "./records/record_page.ts";
 export { stateHash, stateHashSteps } from "./state_hash.ts";
-export { type HistoryBounds, type WatchPosition, WHOLE_REVISION } from "./history.ts";
+export { type HistoryBounds, type WatchPosition, WHOLE_REVISION } from "./watch_history.ts";
 export {
   type DocumentEdits,
   editsOfDocument,
   hasKeyedItems,
   itemsAfter,
   scoreText,
-} from "./long/layouts.ts";
-export { listsChangeIn } from "./long/change.ts";
-export { LongDraft, NewItem, scoreAt } from "./long/draft.ts";
-export { type Lists, listsMadeBy, piecesOf } from "./long/edits.ts";
-export { DocumentRenderer } from "./long/documents.ts";
+} from "./collections/layouts.ts";
+export { listsChangeIn } from "./collections/change.ts";
+export { LongDraft, NewItem, scoreAt } from "./collections/edit_builder.ts";
+export { type Lists, listsMadeBy, piecesOf } from "./collections/edits.ts";
+export { DocumentRenderer } from "./collections/documents.ts";
 export { plainRecord } from "./records/record_page.ts";
-export { LongValues } from "./long/long_values.ts";
-export type { ItemList } from "./long/item_list.ts";
-export { compareBytes, Item } from "./long/leaf.ts";
-export { bytesOfId, bytesOfNumber, sizedText, StreamItemReader } from "./long/stream_layout.ts";
-export { readJointPage } from "./joint_page.ts";
-export { LOOK, type Page, pageAfter, type PageQuery } from "./page.ts";
+export { LongValues } from "./collections/collection_table.ts";
+export type { ItemList } from "./collections/counted_btree.ts";
+export { compareBytes, Item } from "./collections/btree_leaf.ts";
+export {
+  bytesOfId,
+  bytesOfNumber,
+  sizedText,
+  StreamItemReader,
+} from "./collections/stream_layout.ts";
+export { readJointPage } from "./multi_partition_page.ts";
+export { LOOK, type Page, pageAfter, type PageQuery } from "./scan_page.ts";
 export {
   type CommandValue,
   commandValueLength,
@@ -78,7 +83,7 @@ export {
   mayShare,
   SHARED_CHANGES_MAX,
   SHARED_SIZE_BYTES_MAX,
-} from "./entries/shared_entry.ts";
+} from "./entries/batched_entry.ts";
 export type { StoreState } from "./state.ts";
 export { Store } from "./store.ts";
 export { StoreMachine } from "./store_machine.ts";

@@ -7,14 +7,19 @@
 import { prefixEnd } from "../base/bytes.ts";
 import { ITEMS_PAGE_SIZE_BYTES_MAX, READ_DOCUMENTS_WORK_BYTES_MAX } from "../base/limits.ts";
 import { holds, isLiveAt, liveIn } from "./comparisons.ts";
-import type { HistoryBounds, HistoryPiece, WatchPosition } from "./history.ts";
-import type { LongVersion } from "./long/documents.ts";
-import { documentOf, itemsAfter, mayFitDocument, measureDocumentWork } from "./long/layouts.ts";
-import { type Page, type PageQuery, readPage } from "./page.ts";
+import type { HistoryBounds, HistoryPiece, WatchPosition } from "./watch_history.ts";
+import type { LongVersion } from "./collections/documents.ts";
+import {
+  documentOf,
+  itemsAfter,
+  mayFitDocument,
+  measureDocumentWork,
+} from "./collections/layouts.ts";
+import { type Page, type PageQuery, readPage } from "./scan_page.ts";
 import { type ManyRead, readMany } from "./read_many.ts";
 import { plainRecord } from "./records/record_page.ts";
 import type { StoredRecord } from "./records/records.ts";
-import { findFirstLocked, isLockedForReading } from "./spread/conflicts.ts";
+import { findFirstLocked, isLockedForReading } from "./txn/conflicts.ts";
 import type { PartitionState } from "./state.ts";
 import type {
   ItemsPosition,

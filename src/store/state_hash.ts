@@ -5,7 +5,7 @@
 // is not cryptographic.
 
 import { crc32 } from "node:zlib";
-import { imageChunks } from "./image.ts";
+import { imageChunks } from "./snapshot_codec.ts";
 import type { StoreState } from "./state.ts";
 
 /**

@@ -37,7 +37,7 @@ export type WholeValue = string | CompressedValue;
 /** Marker for a large collection, whose items are stored outside the record (`long/`). */
 export interface LongMark {
   /**
-   * Description of the change in a watch event (`long/change.ts`). It is empty in a live record.
+   * Description of the change in a watch event (`collections/change.ts`). It is empty in a live record.
    */
   readonly long: string;
 }

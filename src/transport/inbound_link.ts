@@ -12,7 +12,7 @@ import { KEEPALIVE_SILENCE_MS } from "./parameters.ts";
 import { readTime } from "./payload.ts";
 import { type RaftFrame, readRaftFrame } from "./raft_codec.ts";
 import { type CallResult, readRequest, readResponse, type RequestFrame } from "./requests.ts";
-import { TransitEstimate } from "./transit.ts";
+import { TransitEstimate } from "./delay_estimator.ts";
 
 /** Receiver for a link's decoded frames. Throwing `CodecError` from a method closes the link. */
 export interface InboundSink {

@@ -42,7 +42,7 @@ import {
   writeResponse,
 } from "./requests.ts";
 import { SendQueue } from "./send_queue.ts";
-import { LeastLately } from "./transit.ts";
+import { LeastLately } from "./delay_estimator.ts";
 
 /** Read buffer size. Only handshake frames and pongs arrive on an outbound link. */
 const PONG_BUFFER_BYTES = 4096;

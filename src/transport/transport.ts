@@ -37,7 +37,7 @@ import {
   REQUEST_SWEEP_MS,
 } from "./parameters.ts";
 import { isName } from "./payload.ts";
-import { RefusalLog } from "./refusal_log.ts";
+import { RefusalLog } from "./rejection_log.ts";
 import { RequestServer } from "./request_server.ts";
 import type { CallResult } from "./requests.ts";
 

@@ -59,7 +59,7 @@ import { hexFromBytes } from "../base/bytes.ts";
 import { READABLE_LEVEL } from "../base/levels.ts";
 import type { NodeId, PartitionId } from "../base/ids.ts";
 
-/** Format version of the durable mark file. See `mark.ts`. */
+/** Format version of the durable mark file. See `durable_mark.ts`. */
 export const MARK_FORMAT_VERSION = 1;
 export const SEGMENT_HEADER_BYTES = 4096;
 export const FRAME_HEADER_BYTES = 16;

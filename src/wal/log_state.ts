@@ -21,7 +21,7 @@ import {
   setU64,
   SnapshotKind,
 } from "./format.ts";
-import { GroupRecord } from "./group_record.ts";
+import { GroupRecord } from "./group_state.ts";
 
 export class LogState {
   readonly groups = new Map<PartitionId, GroupRecord>();

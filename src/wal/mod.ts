@@ -1,5 +1,5 @@
 // The node's write-ahead log (WAL). Start with `wal.ts`. The byte layouts are in `format.ts`.
 
 export * from "./types.ts";
-export { SLOW_SYNC_MS } from "./disk_pace.ts";
+export { SLOW_SYNC_MS } from "./slow_disk_detector.ts";
 export { Wal, type WalOptions } from "./wal.ts";

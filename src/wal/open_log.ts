@@ -19,11 +19,11 @@ import type { Clock, Disk, Log, Random } from "../platform/ports.ts";
 import { BatchBuffer } from "./batch_buffer.ts";
 import { FrameType } from "./format.ts";
 import { LogWriter, type OpenSegment } from "./log_writer.ts";
-import { MarkFile } from "./mark.ts";
-import { MarkKeeper } from "./mark_keeper.ts";
+import { MarkFile } from "./durable_mark.ts";
+import { MarkKeeper } from "./durable_mark_updater.ts";
 import { type PendingBatch, type Scan, scanLog } from "./recovery.ts";
 import { planReplay, Replay } from "./replay.ts";
-import { createSegmentSync, type SegmentIdentity } from "./segment_preparer.ts";
+import { createSegmentSync, type SegmentIdentity } from "./segment_preallocator.ts";
 import type { SegmentEntry } from "./segment_purger.ts";
 import type { EntryVisitor, Recovered, RecoveredGroup } from "./types.ts";
 

@@ -22,7 +22,7 @@ import {
   segmentSequence,
 } from "./format.ts";
 import { LogState } from "./log_state.ts";
-import { type MarkReading, newerVersion, readMark } from "./mark.ts";
+import { type MarkReading, newerVersion, readMark } from "./durable_mark.ts";
 import { type BadBatch, type Batch, SegmentReader } from "./segment_reader.ts";
 import {
   comparePositions,

@@ -8,7 +8,7 @@ import { createApp } from "../../src/http/app.ts";
 import { NodeDigest } from "../../src/platform/deno/mod.ts";
 import type { Log } from "../../src/platform/ports.ts";
 import { OPEN_ACCESS } from "../../src/redis/mod.ts";
-import { CONTENT_TYPES } from "../../src/redis/structures/structure.ts";
+import { CONTENT_TYPES } from "../../src/redis_data/codec.ts";
 import { LOOK } from "../../src/store/mod.ts";
 import { rawRequest } from "../http/harness.ts";
 import type { TestClient } from "../redis/client.ts";

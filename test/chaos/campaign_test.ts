@@ -5,7 +5,7 @@ import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { WRONG_SYSTEMS } from "../../chaos/systems/mod.ts";
 import type { RunResults } from "../../chaos/run_record.ts";
 import { check, kv, parseHistory } from "../../checker/mod.ts";
-import { BenchTool, processesWith } from "./bench_tool.ts";
+import { BenchTool, processesWith } from "./chaos_process.ts";
 import { testSeed } from "../support/seed.ts";
 
 const SEED = 1 + testSeed() % 1e6;

@@ -1,8 +1,8 @@
 // Tests of the etcd adapter against a stub server.
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { etcdStore } from "../../chaos/systems/foreign/etcd_store.ts";
-import { type Operation, StoreError } from "../../chaos/systems/key_api.ts";
+import { etcdStore } from "../../chaos/systems/external/etcd_store.ts";
+import { type Operation, StoreError } from "../../chaos/systems/api_adapter.ts";
 
 /** Runs a transaction of `operations` against a stub that responds with `answer`. */
 async function transactWith(answer: unknown, operations: readonly Operation[]) {

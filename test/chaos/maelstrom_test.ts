@@ -5,7 +5,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { DEFAULTS } from "../../chaos/maelstrom/options.ts";
 import { lacks } from "../support/needs.ts";
 import { pageFile } from "../support/pages.ts";
-import { BenchTool, processesWith } from "./bench_tool.ts";
+import { BenchTool, processesWith } from "./chaos_process.ts";
 import { NODES, runNodes, testNodes } from "./maelstrom_run.ts";
 
 testNodes("node", "node.cjs", [

@@ -7,7 +7,7 @@ import { seededRandom } from "../../chaos/random.ts";
 import { createSystem } from "../../chaos/systems/mod.ts";
 import type { System } from "../../chaos/types.ts";
 import { sleep, until } from "../../scripts/support/wait.ts";
-import { rest } from "../../chaos/wait.ts";
+import { rest } from "../../chaos/sleep.ts";
 import { testSeed } from "../support/seed.ts";
 
 const SEED = testSeed();

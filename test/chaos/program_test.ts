@@ -7,12 +7,12 @@ import type { RunRecord } from "../../chaos/run_record.ts";
 import { createSystem } from "../../chaos/systems/mod.ts";
 import { leaderIn } from "../../chaos/systems/program/command.ts";
 import { BoundedLog, HEAD_BYTES_MAX, TAIL_BYTES_MAX } from "../../chaos/systems/program/log.ts";
-import { CommandLineError, commandWords } from "../../chaos/systems/program/words.ts";
-import { loopbackLayout } from "../../chaos/systems/places.ts";
+import { CommandLineError, commandWords } from "../../chaos/systems/program/shell_split.ts";
+import { loopbackLayout } from "../../chaos/systems/network_layout.ts";
 import type { System } from "../../chaos/types.ts";
 import { lacks } from "../support/needs.ts";
 import { pageFile } from "../support/pages.ts";
-import { BenchTool, processesWith, until } from "./bench_tool.ts";
+import { BenchTool, processesWith, until } from "./chaos_process.ts";
 import { runEnough } from "./run_enough.ts";
 
 const ROOT = decodeURIComponent(new URL("../../", import.meta.url).pathname);

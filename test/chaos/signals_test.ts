@@ -2,7 +2,7 @@
 // paused nodes, and that a catchable signal still produces a report.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { BenchTool, processesWith, until } from "./bench_tool.ts";
+import { BenchTool, processesWith, until } from "./chaos_process.ts";
 
 const GONE_TIMEOUT_MS = 20_000;
 const ARGS = ["--nemesis", "pause-all", "--time-limit", "60s", "--seed", "5"];

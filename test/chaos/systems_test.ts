@@ -5,7 +5,7 @@ import { NEMESES } from "../../chaos/nemeses/mod.ts";
 import { seededRandom } from "../../chaos/random.ts";
 import { Cluster } from "../../chaos/systems/cluster.ts";
 import { createSystem, WRONG_SYSTEMS } from "../../chaos/systems/mod.ts";
-import type { Layout } from "../../chaos/systems/places.ts";
+import type { Layout } from "../../chaos/systems/network_layout.ts";
 import type { SystemNode } from "../../chaos/types.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { lacks } from "../support/needs.ts";

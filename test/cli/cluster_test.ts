@@ -3,7 +3,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
-import { TestCluster } from "../support/cluster.ts";
+import { TestCluster } from "../../scripts/support/cluster.ts";
 import { run } from "./terminal.ts";
 
 const TIMEOUT_MS = 30_000;

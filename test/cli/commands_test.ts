@@ -1,7 +1,7 @@
 // Tests the output and exit codes of the CLI's commands against a real node.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { TestCluster } from "../support/cluster.ts";
+import { TestCluster } from "../../scripts/support/cluster.ts";
 import { run, type RunEnd, type RunInit } from "./terminal.ts";
 
 const cluster = TestCluster.start({ nodes: 1, flags: ["--partitions", "4"] });

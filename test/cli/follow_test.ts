@@ -1,11 +1,11 @@
 // Tests `kv follow`: live migration between clusters with different partition counts.
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { readState } from "../../src/cli/progress_file.ts";
+import { readState } from "../../src/cli/resume_file.ts";
 import { connect } from "../../src/client/mod.ts";
 import { Folder, LoopbackCluster } from "../backup/loopback_cluster.ts";
 import { failureOf } from "../http/fake_node.ts";
-import { TestCluster } from "../support/cluster.ts";
+import { TestCluster } from "../../scripts/support/cluster.ts";
 import { run } from "./terminal.ts";
 
 Deno.test("follow copies all keys, replicates later changes and cuts over", async () => {

@@ -2,7 +2,7 @@
 // a reason instead of misreading or dropping them.
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { TestCluster } from "../support/cluster.ts";
+import { TestCluster } from "../../scripts/support/cluster.ts";
 import { run, type RunEnd, type RunInit } from "./terminal.ts";
 
 const cluster = TestCluster.start({ nodes: 1, flags: ["--partitions", "4"] });

@@ -1,7 +1,7 @@
 // Tests the CLI's output on full disks, closed and non-blocking pipes, and terminals.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { TestCluster } from "../support/cluster.ts";
+import { TestCluster } from "../../scripts/support/cluster.ts";
 import { run } from "./terminal.ts";
 
 const cluster = TestCluster.start({ nodes: 1 });

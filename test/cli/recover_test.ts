@@ -2,7 +2,7 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
-import { TestCluster } from "../support/cluster.ts";
+import { TestCluster } from "../../scripts/support/cluster.ts";
 import { run } from "./terminal.ts";
 
 const KEYS = 60;

@@ -4,7 +4,7 @@
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { PontoonError } from "../../src/client/mod.ts";
 import { AtomicOperation } from "../../src/client/atomic.ts";
-import { Alarms } from "../../src/client/calls/alarms.ts";
+import { Alarms } from "../../src/client/calls/deadline_timer.ts";
 import { Session } from "../../src/client/calls/session.ts";
 import type { TxnDocument, TxnResult } from "../../src/client/txn.ts";
 

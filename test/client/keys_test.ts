@@ -2,7 +2,7 @@
 
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import fc from "fast-check";
-import { keyOfLatin1, keyTarget, latin1OfKey } from "../../src/client/forms/key.ts";
+import { keyOfLatin1, keyTarget, latin1OfKey } from "../../src/client/encoding/key.ts";
 import { type Key, keyBytes } from "../../src/client/mod.ts";
 import { keyFromBase64Url, keyFromSegment, parseQuery } from "../../src/http/request_key.ts";
 import { FakeCluster } from "./fake_cluster.ts";

@@ -2,7 +2,7 @@
 // skew.
 
 import { assertEquals } from "@std/assert";
-import { composeView, type ViewParts } from "../../src/http/dashboard/compose.ts";
+import { composeView, type ViewParts } from "../../src/http/dashboard/build_view.ts";
 import type { ReplicaReport } from "../../src/node/report/node_report.ts";
 import type { ClusterView } from "../../src/node/service.ts";
 

@@ -6,7 +6,7 @@ import { type DashboardFrame, type DashboardView, viewAfter } from "../../src/da
 import { DASHBOARD_STREAMS_MAX, DashboardFeed } from "../../src/http/dashboard/feed.ts";
 import { FakeNode } from "../http/fake_node.ts";
 import { Api, assertProblem } from "../http/harness.ts";
-import { HandClock } from "./hand_clock.ts";
+import { HandClock } from "./manual_clock.ts";
 
 type Reader = ReadableStreamDefaultReader<Uint8Array>;
 

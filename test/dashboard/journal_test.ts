@@ -1,11 +1,11 @@
 // Tests a node's cluster event log: coalescing, retention, incremental reads and event text.
 
 import { assert, assertEquals } from "@std/assert";
-import { happeningWords } from "../../src/dashboard/happening_words.ts";
-import { HAPPENINGS_KEPT_MAX, Journal } from "../../src/node/report/journal.ts";
-import { noteMapChange } from "../../src/node/report/map_news.ts";
+import { happeningWords } from "../../src/dashboard/event_text.ts";
+import { HAPPENINGS_KEPT_MAX, Journal } from "../../src/node/report/event_log.ts";
+import { noteMapChange } from "../../src/node/report/map_events.ts";
 import { type ClusterMap, initialMap, type Move } from "../../src/partition/mod.ts";
-import { HandClock } from "./hand_clock.ts";
+import { HandClock } from "./manual_clock.ts";
 
 function journalAt() {
   const clock = new HandClock();

@@ -2,12 +2,12 @@
 // stale reports.
 
 import { assert, assertEquals } from "@std/assert";
-import { encodePlainAnswer, openRequest } from "../../src/node/forward.ts";
-import { Journal } from "../../src/node/report/journal.ts";
+import { encodePlainAnswer, openRequest } from "../../src/node/peer_codec.ts";
+import { Journal } from "../../src/node/report/event_log.ts";
 import type { NodeReport } from "../../src/node/report/node_report.ts";
-import { Overview } from "../../src/node/report/overview.ts";
+import { Overview } from "../../src/node/report/report_collector.ts";
 import type { CallResult } from "../../src/transport/mod.ts";
-import { HandClock } from "./hand_clock.ts";
+import { HandClock } from "./manual_clock.ts";
 
 function reportOf(boots: number, more: Partial<NodeReport> = {}): NodeReport {
   const lists = { happenings: [], replicas: [], sends: [] };

@@ -2,7 +2,7 @@
 // responses and incomplete peer handshakes must not starve a well-behaved client.
 
 import { assert, assertEquals } from "@std/assert";
-import { TestCluster } from "../support/cluster.ts";
+import { TestCluster } from "../../scripts/support/cluster.ts";
 
 const IDLE_CONNECTIONS = 1000;
 const SLOW_CLIENTS = 40;

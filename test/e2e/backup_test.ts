@@ -3,7 +3,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { sleep, until } from "../../scripts/support/wait.ts";
-import { TestCluster, type TestNode } from "../support/cluster.ts";
+import { TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
 import { run } from "../cli/terminal.ts";
 
 const KEYS = 12_000;

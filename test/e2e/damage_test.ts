@@ -4,7 +4,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
-import { clusterView, TestCluster, type TestNode } from "../support/cluster.ts";
+import { clusterView, TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
 
 const REPAIR_TIMEOUT_MS = 60_000;
 

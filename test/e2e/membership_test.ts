@@ -3,7 +3,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
-import { clusterView, TestCluster, type TestNode } from "../support/cluster.ts";
+import { clusterView, TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
 
 const MOVE_TIMEOUT_MS = 60_000;
 

@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { freePorts } from "../../scripts/support/ports.ts";
 import { until } from "../../scripts/support/wait.ts";
-import { isReady } from "../support/cluster.ts";
+import { isReady } from "../../scripts/support/cluster.ts";
 
 const MAIN = new URL("../../src/main.ts", import.meta.url).pathname;
 const CONFIG = new URL("../../deno.json", import.meta.url).pathname;

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
-import { clusterView, TestCluster, type TestNode } from "../support/cluster.ts";
+import { clusterView, TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
 
 async function prefer(node: TestNode, partition: number, zone: string | null): Promise<number> {
   const response = await fetch(`http://${node.http}/cluster/partitions/${partition}/zone`, {

@@ -5,7 +5,7 @@ import { freePorts } from "../../scripts/support/ports.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { DenoNetwork } from "../../src/platform/deno/mod.ts";
 import { TestClient } from "../redis/client.ts";
-import { isReady } from "../support/cluster.ts";
+import { isReady } from "../../scripts/support/cluster.ts";
 
 const MAIN = new URL("../../src/main.ts", import.meta.url).pathname;
 const CONFIG = new URL("../../deno.json", import.meta.url).pathname;

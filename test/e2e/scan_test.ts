@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
-import { TestCluster, type TestNode } from "../support/cluster.ts";
+import { TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
 
 interface Page {
   readonly keys: readonly { readonly key: string }[];

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
-import { TestCluster } from "../support/cluster.ts";
+import { TestCluster } from "../../scripts/support/cluster.ts";
 
 const CLIENTS = 100;
 

@@ -2,7 +2,7 @@
 
 import { assertMatch } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
-import { TestCluster } from "../support/cluster.ts";
+import { TestCluster } from "../../scripts/support/cluster.ts";
 
 const TIMEOUT_MS = 60_000;
 

@@ -5,7 +5,7 @@ import { assert, assertEquals } from "@std/assert";
 import { freePorts } from "../../scripts/support/ports.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { hostsMissing, isForServersOnly } from "../../src/platform/deno/mod.ts";
-import { TestCluster } from "../support/cluster.ts";
+import { TestCluster } from "../../scripts/support/cluster.ts";
 import { lacks } from "../support/needs.ts";
 
 const DAY = "30";

@@ -6,7 +6,7 @@ import { Redis } from "ioredis";
 import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { connect, type Kv } from "../../src/client/mod.ts";
 import { until } from "../../scripts/support/wait.ts";
-import { clusterView, TestCluster, type TestNode } from "../support/cluster.ts";
+import { clusterView, TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
 import { earlierCommit, layOut } from "../support/earlier_version.ts";
 
 const PATIENCE_MS = 60_000;

@@ -3,7 +3,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
-import { TestCluster, type TestNode } from "../support/cluster.ts";
+import { TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
 import { EventStream } from "../http/event_stream.ts";
 
 const TIMEOUT_MS = 30_000;

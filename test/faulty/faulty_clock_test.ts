@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import type { Clock } from "../../src/platform/ports.ts";
 import { FaultyClock } from "../../chaos/faulty/faulty_clock.ts";
-import { Machine, machineFiles, readJson, writeJson } from "../../chaos/faulty/machine.ts";
+import { Machine, machineFiles, readJson, writeJson } from "../../chaos/faulty/control_file.ts";
 
 function setUp() {
   const dir = Deno.makeTempDirSync({ prefix: "pontoon-faulty-" });

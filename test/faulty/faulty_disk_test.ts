@@ -7,7 +7,7 @@ import { type Disk, DiskError, type DiskFile } from "../../src/platform/ports.ts
 import { SimDisk } from "../sim/disk.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { FaultyDisk } from "../../chaos/faulty/faulty_disk.ts";
-import { Machine } from "../../chaos/faulty/machine.ts";
+import { Machine } from "../../chaos/faulty/control_file.ts";
 import type { MachineSettings } from "../../chaos/types.ts";
 import { cutPower } from "../../chaos/faulty/power_cut.ts";
 import { UndoJournal, unsyncedDirectory } from "../../chaos/faulty/undo_journal.ts";

@@ -3,7 +3,7 @@
 
 import { assertEquals } from "@std/assert";
 import { createHash } from "node:crypto";
-import { TestCluster, type TestNode } from "../support/cluster.ts";
+import { TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
 import { run } from "../cli/terminal.ts";
 import { unpackFolder } from "./archive.ts";
 

@@ -4,7 +4,7 @@
 //   deno run -A test/formats/record.ts test/formats/v13
 
 import { until } from "../../scripts/support/wait.ts";
-import { TestCluster, type TestNode } from "../support/cluster.ts";
+import { TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
 import { run } from "../cli/terminal.ts";
 import { packFolder } from "./archive.ts";
 

@@ -3,12 +3,12 @@
 
 import { Transport } from "../../src/transport/mod.ts";
 import { readRequest } from "../../src/transport/requests.ts";
-import { RequestKind } from "../../src/node/forward.ts";
+import { RequestKind } from "../../src/node/peer_codec.ts";
 import { DenoClock, DenoNetwork, DenoRandom, NodeDigest } from "../../src/platform/deno/mod.ts";
-import type { TestCluster } from "../support/cluster.ts";
+import type { TestCluster } from "../../scripts/support/cluster.ts";
 import { FRAME_HEADER_BYTES, writeFrameHeader } from "../../src/transport/frame.ts";
 import { FrameType, type Recording } from "./recording.ts";
-import { leavers } from "./leavers.ts";
+import { leavers } from "./abandoned_responses.ts";
 import type { Surface } from "./surface.ts";
 import { READY_MS, Victim } from "./victim.ts";
 

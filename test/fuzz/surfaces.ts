@@ -3,13 +3,13 @@
 
 import { CodecError } from "../../src/base/codec.ts";
 import { BlockReader } from "../../src/backup/mod.ts";
-import * as documents from "../../src/backup/documents.ts";
+import * as documents from "../../src/backup/metadata.ts";
 import { decodeChanges, decodeRecords } from "../../src/backup/records.ts";
 import { decodeEnvelope as decodeGossip, Gossip, GOSSIP_DATAGRAM } from "../../src/gossip/mod.ts";
 import { TokenFileError, TokenTable } from "../../src/http/access/mod.ts";
-import { readWatchCursor } from "../../src/http/positions.ts";
+import { readWatchCursor } from "../../src/http/cursor_codec.ts";
 import { REDIS_READ_SIZE_BYTES_MAX } from "../../src/base/limits.ts";
-import { decodeControl } from "../../src/node/cluster/control.ts";
+import { decodeControl } from "../../src/node/cluster/control_messages.ts";
 import {
   decodePlainAnswer,
   decodeReadAnswer,
@@ -17,7 +17,7 @@ import {
   openRequest,
   readable,
   RequestKind,
-} from "../../src/node/forward.ts";
+} from "../../src/node/peer_codec.ts";
 import {
   decodeJointAnswer,
   decodePageAnswer,
@@ -35,7 +35,7 @@ import {
   PartitionFormatError,
 } from "../../src/partition/mod.ts";
 import { decodeConfChange, decodeConfChangeV2 } from "../../src/raft/mod.ts";
-import { ReplyFormatError, ReplyParser } from "../../src/redis/protocol/reply_parser.ts";
+import { ReplyFormatError, ReplyParser } from "../../src/redis_data/resp/reply_parser.ts";
 import { ProtocolError, RequestParser } from "../../src/redis/protocol/request_parser.ts";
 import { SnapshotError, SnapshotStore } from "../../src/snapshot/mod.ts";
 import { decodeTransferMessage } from "../../src/snapshot/transfer_codec.ts";

@@ -2,7 +2,7 @@
 // memory use and its log.
 
 import { freePorts } from "../../scripts/support/ports.ts";
-import { TestCluster } from "../support/cluster.ts";
+import { TestCluster } from "../../scripts/support/cluster.ts";
 
 /** RSS limit for a node that holds almost no data. */
 const RSS_BYTES_MAX = 700 * 2 ** 20;

@@ -3,7 +3,7 @@
 
 import { assertEquals } from "@std/assert";
 import { documentNeeds } from "../../src/http/access/permissions.ts";
-import { CONTENT_TYPES } from "../../src/redis/structures/structure.ts";
+import { CONTENT_TYPES } from "../../src/redis_data/codec.ts";
 import { type Answer, Api, assertProblem } from "./harness.ts";
 
 const ABSENT = { "if-none-match": "*" };

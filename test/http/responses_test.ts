@@ -3,7 +3,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { WHOLE_REVISION } from "../../src/store/mod.ts";
-import { watchCursor } from "../../src/http/positions.ts";
+import { watchCursor } from "../../src/http/cursor_codec.ts";
 import { EventStream } from "./event_stream.ts";
 import { failureOf, PARTITION } from "./fake_node.ts";
 import { Api, type CallInit, rawRequest } from "./harness.ts";

@@ -1,7 +1,7 @@
 // Tests of `GET /keys`: ordering across partitions, pagination, NDJSON streaming and backpressure.
 
 import { assert, assertEquals } from "@std/assert";
-import { readWatchCursor } from "../../src/http/positions.ts";
+import { readWatchCursor } from "../../src/http/cursor_codec.ts";
 import { encodeBase64Url } from "../../src/http/base64url.ts";
 import { type Answer, Api, assertProblem, rawRequest } from "./harness.ts";
 import { failureOf, PARTITION } from "./fake_node.ts";

@@ -5,7 +5,7 @@ import { assert } from "@std/assert";
 import fc from "fast-check";
 import { utf8Bytes } from "../../src/base/bytes.ts";
 import { KEY_SIZE_BYTES_MAX } from "../../src/base/limits.ts";
-import { configsOf } from "../../src/http/description/api.ts";
+import { configsOf } from "../../src/http/openapi/spec.ts";
 import { KEY_PATH } from "../../src/http/route.ts";
 import { ROUTES } from "../../src/http/routes.ts";
 import { testSeed } from "../store/support.ts";

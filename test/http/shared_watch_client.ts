@@ -1,8 +1,8 @@
-// Worker for `shared_watch_test.ts`. It reads one chunk from a multiplexed stream whose watch
+// Worker for `multiplexed_watch_test.ts`. It reads one chunk from a multiplexed stream whose watch
 // always has data, then disconnects or removes the watch. It runs in a worker so that a busy loop
 // in the stream cannot block the test's timeout.
 
-import { SharedStream } from "../../src/http/watch/shared_stream.ts";
+import { SharedStream } from "../../src/http/watch/multiplexed_stream.ts";
 
 const port = globalThis as unknown as {
   onmessage: (message: MessageEvent<"disconnects" | "removes the watch">) => void;

@@ -1,7 +1,7 @@
 // Tests of watch progress events and their cache.
 
 import { assert, assertEquals } from "@std/assert";
-import { type PartitionPosition, readWatchCursor } from "../../src/http/positions.ts";
+import { type PartitionPosition, readWatchCursor } from "../../src/http/cursor_codec.ts";
 import { ProgressTexts } from "../../src/http/watch/watch_progress.ts";
 import { WHOLE_REVISION } from "../../src/store/mod.ts";
 

@@ -4,14 +4,14 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { Serializer } from "node:v8";
 import fc from "fast-check";
-import { denoKvKeyOf, partsOf } from "../../src/client/deno_kv/key_parts.ts";
+import { denoKvKeyOf, partsOf } from "../../src/deno_kv_data/key_parts.ts";
 import {
   denoKvValueText,
   textOfValue,
   V8ValueError,
   v8ValueOf,
-} from "../../src/client/deno_kv/v8_value.ts";
-import { Database } from "../../src/kv_connect/database.ts";
+} from "../../src/deno_kv_data/v8_value.ts";
+import { Database } from "../../src/kv_connect/key_layout.ts";
 import { testSeed } from "../support/seed.ts";
 
 /** Serializes a value as Deno's client does. */

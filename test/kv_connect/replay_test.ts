@@ -2,7 +2,7 @@
 // omit records.
 
 import { assert, assertEquals } from "@std/assert";
-import { Database } from "../../src/kv_connect/database.ts";
+import { Database } from "../../src/kv_connect/key_layout.ts";
 import { Databases } from "../../src/kv_connect/databases.ts";
 import { Encoding, MutationType } from "../../src/kv_connect/messages.ts";
 import { NodeDigest } from "../../src/platform/deno/mod.ts";

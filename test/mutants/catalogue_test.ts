@@ -5,7 +5,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
 import { readKills } from "./kills.ts";
 import { OPEN } from "./open.ts";
-import { mutate } from "../../chaos/mutants/tree.ts";
+import { mutate } from "../../chaos/mutants/mutated_checkout.ts";
 import { hasOwnTest } from "../../chaos/mutants/types.ts";
 
 const ROOT = new URL("../../", import.meta.url);

@@ -3,7 +3,7 @@
 
 import { assertEquals } from "@std/assert";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
-import { MutantTree } from "../../chaos/mutants/tree.ts";
+import { MutantTree } from "../../chaos/mutants/mutated_checkout.ts";
 import type { Mutant } from "../../chaos/mutants/types.ts";
 
 const ROOT = new URL("../../", import.meta.url);

@@ -5,7 +5,7 @@ import { assert } from "@std/assert";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
 import { readKills } from "./kills.ts";
 import { runAttempt } from "./runner.ts";
-import { MutantTree } from "../../chaos/mutants/tree.ts";
+import { MutantTree } from "../../chaos/mutants/mutated_checkout.ts";
 
 const SAMPLE_SIZE = 5;
 /** Fallback seeds, because a product change can invalidate a stored schedule. */

@@ -3,13 +3,13 @@
 // indicates a gap in test coverage.
 
 import { parseArgs } from "node:util";
-import { Crew } from "../sim/crew.ts";
+import { Crew } from "../sim/worker_pool.ts";
 import { defaultJobs } from "../sim/launch.ts";
 import { drawSchedule } from "../sim/schedule.ts";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
 import { readKills, storeKill } from "./kills.ts";
 import { runAttempt } from "./runner.ts";
-import { mutantNamed, MutantTree } from "../../chaos/mutants/tree.ts";
+import { mutantNamed, MutantTree } from "../../chaos/mutants/mutated_checkout.ts";
 import { hasOwnTest, type Mutant } from "../../chaos/mutants/types.ts";
 import type { Kill } from "./types.ts";
 

@@ -2,7 +2,7 @@
 
 import { assert, assertMatch } from "@std/assert";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
-import { MutantTree } from "../../chaos/mutants/tree.ts";
+import { MutantTree } from "../../chaos/mutants/mutated_checkout.ts";
 import { hasOwnTest } from "../../chaos/mutants/types.ts";
 
 const ROOT = new URL("../../", import.meta.url);

@@ -2,7 +2,7 @@
 // the production encoder, and names the production decoder if the message has one.
 
 import { utf8Bytes } from "../../src/base/bytes.ts";
-import { decodeControl, encodeControl } from "../../src/node/cluster/control.ts";
+import { decodeControl, encodeControl } from "../../src/node/cluster/control_messages.ts";
 import {
   decodeChangesAnswer,
   decodePlainAnswer,
@@ -27,7 +27,7 @@ import {
   readItemsRequest,
   readMomentRequest,
   RequestKind,
-} from "../../src/node/forward.ts";
+} from "../../src/node/peer_codec.ts";
 import {
   decodeJointAnswer,
   decodePageAnswer,
@@ -48,7 +48,7 @@ import {
   readUnchangedRequest,
 } from "../../src/node/read_many_codec.ts";
 import { Broadcast } from "../../src/node/routing/broadcast.ts";
-import { Errands } from "../../src/node/routing/errands.ts";
+import { Errands } from "../../src/node/routing/command_forwarding.ts";
 import {
   decodeEventsAnswer,
   encodeEventsAnswer,

@@ -3,7 +3,7 @@
 // and expect these bytes, so add entries but never change one.
 
 import { assert, assertEquals } from "@std/assert";
-import { openRequest, readable } from "../../src/node/forward.ts";
+import { openRequest, readable } from "../../src/node/peer_codec.ts";
 import { bringsMessages } from "../../src/node/routing/broadcast.ts";
 import { escapeBytes, SAMPLES, unescapeBytes } from "./peer_wire_cases.ts";
 

@@ -2,8 +2,8 @@
 
 import { assertEquals } from "@std/assert";
 import { LeaderTransfers } from "../../src/node/cluster/leader_transfers.ts";
-import { failure } from "../../src/node/failure.ts";
-import { encodePlainAnswer } from "../../src/node/forward.ts";
+import { failure } from "../../src/node/errors.ts";
+import { encodePlainAnswer } from "../../src/node/peer_codec.ts";
 import { MetaProposals } from "../../src/node/routing/meta_proposals.ts";
 
 const LOST = { kind: "unknown", reason: "the link broke" };

@@ -7,10 +7,10 @@ import {
   encodeChangesAnswer,
   encodeReadAnswer,
   encodeWriteAnswer,
-} from "../../src/node/forward.ts";
-import { NOT_LEADER } from "../../src/node/failure.ts";
-import type { Route } from "../../src/node/routing/leader_table.ts";
-import { RECORD } from "../../src/node/routing/reads.ts";
+} from "../../src/node/peer_codec.ts";
+import { NOT_LEADER } from "../../src/node/errors.ts";
+import type { Route } from "../../src/node/routing/leader_cache.ts";
+import { RECORD } from "../../src/node/routing/read_kinds.ts";
 import { Router } from "../../src/node/routing/router.ts";
 import type { RequestOptions, WriteAnswer } from "../../src/node/service.ts";
 import type { CallResult } from "../../src/transport/mod.ts";

@@ -2,7 +2,7 @@
 // repeats no events.
 
 import { assertEquals } from "@std/assert";
-import type { HostedData } from "../../src/node/hosting/group.ts";
+import type { HostedData } from "../../src/node/hosting/hosted_replica.ts";
 import { WatchHub } from "../../src/node/hosting/watch_hub.ts";
 import { LocalEvents } from "../../src/node/routing/watch_source.ts";
 import { Store, type WatchFilter, WHOLE_REVISION } from "../../src/store/mod.ts";

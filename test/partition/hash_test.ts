@@ -9,7 +9,7 @@ import {
   naturalLog,
   unitOfHash,
 } from "../../src/partition/hash.ts";
-import { Layout } from "../../src/partition/layout.ts";
+import { Layout } from "../../src/partition/placement_model.ts";
 import { nodeId } from "./support.ts";
 
 Deno.test("hashBytes() and hashWith() match their golden values", () => {

@@ -23,7 +23,7 @@ import {
   RawNode,
   Role,
 } from "../../src/raft/mod.ts";
-import { decodeHash, Disk, encodeHash, generator, type Machine, mix } from "./random_parts.ts";
+import { decodeHash, Disk, encodeHash, generator, type Machine, mix } from "./random_components.ts";
 import { SafetyChecks } from "./safety_checks.ts";
 
 interface Replica {

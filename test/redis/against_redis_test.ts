@@ -4,7 +4,7 @@
 import { assertEquals } from "@std/assert";
 import { freePorts } from "../../scripts/support/ports.ts";
 import { DenoNetwork } from "../../src/platform/deno/mod.ts";
-import { type Received, ServerError } from "../../src/redis/protocol/reply_parser.ts";
+import { type Received, ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { lacks } from "../support/needs.ts";
 import { testSeed } from "../support/seed.ts";

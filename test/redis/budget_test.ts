@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { DenoClock } from "../../src/platform/deno/mod.ts";
 import { OPEN_ACCESS } from "../../src/redis/mod.ts";
-import { ServerError } from "../../src/redis/protocol/reply_parser.ts";
+import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { TestDoor } from "./harness.ts";
 
 const REPLY_LIMIT = "reply would exceed the limit of 75497472 bytes";

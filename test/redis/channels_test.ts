@@ -1,7 +1,7 @@
 // Tests pub/sub on one node and across two nodes.
 
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { ServerError } from "../../src/redis/protocol/reply_parser.ts";
+import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import type { TestClient } from "./client.ts";
 import { TestDoor } from "./harness.ts";
 

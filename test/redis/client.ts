@@ -8,7 +8,7 @@ import {
   type Received,
   ReplyParser,
   ServerError,
-} from "../../src/redis/protocol/reply_parser.ts";
+} from "../../src/redis_data/resp/reply_parser.ts";
 
 export function encodeRequest(words: readonly (string | number | Uint8Array)[]): string {
   const texts = words.map((word) =>

@@ -3,7 +3,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import type { Principal } from "../../src/auth/mod.ts";
 import type { Access } from "../../src/redis/mod.ts";
-import { ServerError } from "../../src/redis/protocol/reply_parser.ts";
+import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import type { TestClient } from "./client.ts";
 import { TestDoor } from "./harness.ts";
 

@@ -17,7 +17,7 @@ import {
   type Reply,
   SetReply,
   TextReply,
-} from "../../src/redis/protocol/reply.ts";
+} from "../../src/redis_data/resp/reply.ts";
 import {
   ProtocolError,
   type Request,
@@ -25,7 +25,7 @@ import {
 } from "../../src/redis/protocol/request_parser.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { testSeed } from "../support/seed.ts";
-import { ReplyBuffer, replyText } from "../../src/redis/protocol/reply_encoder.ts";
+import { ReplyBuffer, replyText } from "../../src/redis_data/resp/reply_encoder.ts";
 
 /**
  * Parses all requests in `text`, feeding the parser chunks of the sizes that `pieceBytes` returns.

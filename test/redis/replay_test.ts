@@ -2,7 +2,7 @@
 // which omits the records that they read.
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { decodeWriteAnswer, encodePlainAnswer } from "../../src/node/forward.ts";
+import { decodeWriteAnswer, encodePlainAnswer } from "../../src/node/peer_codec.ts";
 import { failureOf } from "../http/fake_node.ts";
 import { replies } from "./client.ts";
 import { TestDoor } from "./harness.ts";

@@ -2,8 +2,8 @@
 
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { REDIS_SCRIPTS_MAX } from "../../src/base/limits.ts";
-import { ServerError } from "../../src/redis/protocol/reply_parser.ts";
-import { ScriptCache } from "../../src/redis/scripts/script_cache.ts";
+import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
+import { ScriptCache } from "../../src/redis/lua/script_cache.ts";
 import { replies, type TestClient } from "./client.ts";
 import { HandClock, TestDoor } from "./harness.ts";
 

@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import type { Principal } from "../../src/auth/mod.ts";
 import type { Access } from "../../src/redis/mod.ts";
-import { ServerError } from "../../src/redis/protocol/reply_parser.ts";
+import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { replies, type TestClient } from "./client.ts";
 import { HandClock, TestDoor } from "./harness.ts";
 

@@ -4,14 +4,10 @@ import { Level } from "../../src/base/levels.ts";
 import { assertEquals } from "@std/assert";
 import fc from "fast-check";
 import { bytesFromLatin1, latin1FromBytes, utf8TextOrUndefined } from "../../src/base/bytes.ts";
-import { Stream } from "../../src/redis/structures/stream.ts";
-import { ConsumerGroup } from "../../src/redis/structures/stream_group.ts";
-import { compareIds, idAfter, idBefore } from "../../src/redis/structures/stream_id.ts";
-import {
-  CONTENT_TYPES,
-  decodeStructure,
-  encodeStructure,
-} from "../../src/redis/structures/structure.ts";
+import { Stream } from "../../src/redis_data/stream.ts";
+import { ConsumerGroup } from "../../src/redis_data/stream_group.ts";
+import { compareIds, idAfter, idBefore } from "../../src/redis_data/stream_id.ts";
+import { CONTENT_TYPES, decodeStructure, encodeStructure } from "../../src/redis_data/codec.ts";
 import { plainValue, wholeValue } from "../../src/store/mod.ts";
 import { testSeed } from "../support/seed.ts";
 import { replies } from "./client.ts";

@@ -1,7 +1,7 @@
 // Tests stream consumer groups.
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { ServerError } from "../../src/redis/protocol/reply_parser.ts";
+import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { replies } from "./client.ts";
 import { TestDoor } from "./harness.ts";
 

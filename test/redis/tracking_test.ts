@@ -4,7 +4,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
 import { Client } from "../../src/redis/client.ts";
-import { type Received, ServerError } from "../../src/redis/protocol/reply_parser.ts";
+import { type Received, ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { Authors } from "../../src/redis/push/authors.ts";
 import type { TestClient } from "./client.ts";
 import { TestDoor } from "./harness.ts";

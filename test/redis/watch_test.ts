@@ -1,7 +1,7 @@
 // Tests WATCH. EXEC aborts if a watched key was modified, even if it has returned to its old state.
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { ServerError } from "../../src/redis/protocol/reply_parser.ts";
+import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { failureOf } from "../http/fake_node.ts";
 import type { TestClient } from "./client.ts";
 import { TestDoor } from "./harness.ts";

@@ -1,7 +1,7 @@
 // Tests the argument parsers of the benchmarks.
 
 import { assertEquals } from "@std/assert";
-import { parseFlags, parseNumbers } from "../../scripts/bench/support/numbers.ts";
+import { parseFlags, parseNumbers } from "../../scripts/bench/support/flags.ts";
 
 Deno.test("parseNumbers() accepts only positional lists of positive integers", () => {
   const defaults = ["5", "1,64"];

@@ -4,7 +4,7 @@
 import { totalmem } from "node:os";
 import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { join } from "node:path";
-import { type Ancestor, ChainJudge, programOf } from "../../scripts/cluster/ancestors.ts";
+import { type Ancestor, ChainJudge, programOf } from "../../scripts/cluster/launcher_watch.ts";
 import { claimDataDir, MARKER_FILE } from "../../scripts/cluster/data_dir.ts";
 import { isSettled, MoveProgress } from "../../scripts/cluster/move_progress.ts";
 import { lastWords, nodeArguments } from "../../scripts/cluster/node_process.ts";
@@ -15,7 +15,7 @@ import {
   type ProcessInfo,
 } from "../../scripts/cluster/process_table.ts";
 import { isReady, type NodeStatus, statusLine } from "../../scripts/cluster/status.ts";
-import { StopRequests } from "../../scripts/cluster/stop_requests.ts";
+import { StopRequests } from "../../scripts/cluster/shutdown_signals.ts";
 
 function options(...args: string[]): ClusterOptions {
   const parsed = parseOptions(args);

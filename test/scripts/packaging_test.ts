@@ -5,7 +5,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { freePorts } from "../../scripts/support/ports.ts";
 import { until } from "../../scripts/support/wait.ts";
-import { isReady } from "../support/cluster.ts";
+import { isReady } from "../../scripts/support/cluster.ts";
 import { buildPontoon } from "../../scripts/build.ts";
 
 const ROOT = new URL("../../", import.meta.url);

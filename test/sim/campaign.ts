@@ -1,7 +1,7 @@
 // Runs a resumable campaign over a range of seeds: reports progress, saves totals and shrinks
 // failures.
 
-import { Crew } from "./crew.ts";
+import { Crew } from "./worker_pool.ts";
 import { runSchedule, type RunSummary } from "./run.ts";
 import { drawSchedule, type FixedFlags, overridesOf, type SimSchedule } from "./schedule.ts";
 import { ENDS } from "./run_process.ts";

@@ -5,7 +5,7 @@
 import { assert } from "@std/assert";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
 import type { SimNode } from "./sim_node.ts";
-import type { RunningReplica } from "./standing.ts";
+import type { RunningReplica } from "./cluster_state.ts";
 
 const KEYS = 8;
 const WRITE_INTERVAL_MS = 5;

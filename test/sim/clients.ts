@@ -9,12 +9,12 @@ import type { KvInput, KvOutput, Operation, TxnInput, TxnOutput } from "../../ch
 import { findBankFlaw, Teller } from "./bank.ts";
 import { batched } from "./batched.ts";
 import type { Scheduler } from "./clock.ts";
-import { flawOfFutile, futileCall } from "./futile.ts";
+import { flawOfFutile, futileCall } from "./failing_transactions.ts";
 import { HttpClient } from "./http_client.ts";
 import type { SeededRandom } from "./random.ts";
 import type { SimOptions } from "./schedule.ts";
 import type { SimNode } from "./sim_node.ts";
-import { together } from "./together.ts";
+import { together } from "./call_batch.ts";
 import type { Trace } from "./trace.ts";
 import {
   type Answer,

@@ -2,7 +2,7 @@
 // durable mark, and bit rot in snapshot files. Damage after the mark is indistinguishable from a
 // torn tail, so detecting it is not guaranteed (invariant: torn-tail-or-corrupt).
 
-import { readMark } from "../../src/wal/mark.ts";
+import { readMark } from "../../src/wal/durable_mark.ts";
 import { segmentName, segmentSequence } from "../../src/wal/format.ts";
 import type { SimDisk } from "./disk.ts";
 

@@ -11,7 +11,7 @@ import { drainMicrotasks, Scheduler } from "./clock.ts";
 import { SimNetwork } from "./network.ts";
 import { SeededRandom } from "./random.ts";
 import { ProcessEnded, type SimHost, SimNode } from "./sim_node.ts";
-import { replicasOf, type RunningReplica } from "./standing.ts";
+import { replicasOf, type RunningReplica } from "./cluster_state.ts";
 import { Trace } from "./trace.ts";
 
 const SLEEP_MS_MAX = 20_000;

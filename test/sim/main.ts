@@ -228,7 +228,7 @@ function argumentsFor(flags: Flags): string[] {
  * Reruns this command in a copy of the source tree with the mutant applied. Returns its exit code.
  */
 async function runMutated(name: string, flags: Flags): Promise<number> {
-  const { mutantNamed, MutantTree } = await import("../../chaos/mutants/tree.ts");
+  const { mutantNamed, MutantTree } = await import("../../chaos/mutants/mutated_checkout.ts");
   let mutant;
   try {
     mutant = mutantNamed(name);

@@ -2,7 +2,7 @@
 // (invariant: safe-quiescence).
 
 import { assert, assertEquals } from "@std/assert";
-import { peerDoubted } from "../../src/node/hosting/peer_news.ts";
+import { peerDoubted } from "../../src/node/hosting/peer_events.ts";
 import { MessageType, newMessage } from "../../src/raft/mod.ts";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
 import type { SimNode } from "./sim_node.ts";

@@ -1,5 +1,5 @@
 // Read-only workload: paginated scans, and stale reads that share sessions with the writing
-// clients. `judge_readers.ts` checks the observations.
+// clients. `check_readers.ts` checks the observations.
 
 import type { Scheduler } from "./clock.ts";
 import { advance, type SessionPositions } from "./clients.ts";

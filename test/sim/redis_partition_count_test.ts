@@ -3,7 +3,7 @@
 // docs/reference/guarantees.md.
 
 import { assertEquals } from "@std/assert";
-import { preloadInterpreter } from "../../src/redis/scripts/scripts.ts";
+import { preloadInterpreter } from "../../src/redis/lua/scripts.ts";
 import { requestOf, REQUESTS_BY_FAMILY } from "../redis/random_requests.ts";
 import { testSeed } from "../support/seed.ts";
 import { withIdleCluster } from "./idle_cluster.ts";

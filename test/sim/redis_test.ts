@@ -1,8 +1,8 @@
 // Tests Redis pipelines during leader failover, over several seeds.
 
 import { assert, assertEquals } from "@std/assert";
-import { ServerError } from "../../src/redis/protocol/reply_parser.ts";
-import { preloadInterpreter } from "../../src/redis/scripts/scripts.ts";
+import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
+import { preloadInterpreter } from "../../src/redis/lua/scripts.ts";
 import { TestClient } from "../redis/client.ts";
 import { testSeed } from "../support/seed.ts";
 import { Incarnation } from "./clock.ts";

@@ -1,6 +1,6 @@
 // Redis client for a simulated cluster. Each call advances simulated time until its reply arrives.
 
-import { type Received, ServerError } from "../../src/redis/protocol/reply_parser.ts";
+import { type Received, ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { TestClient } from "../redis/client.ts";
 import { Incarnation } from "./clock.ts";
 import type { IdleCluster } from "./idle_cluster.ts";

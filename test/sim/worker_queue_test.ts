@@ -2,7 +2,7 @@
 // delivered to exactly one worker, unless the reply had an unknown outcome, and no job may be lost.
 
 import { assert, assertEquals } from "@std/assert";
-import { ServerError } from "../../src/redis/protocol/reply_parser.ts";
+import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { TestClient } from "../redis/client.ts";
 import { testSeed } from "../support/seed.ts";
 import { Incarnation } from "./clock.ts";

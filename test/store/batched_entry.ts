@@ -1,7 +1,7 @@
 // Splits a batched log entry into its envelopes, for tests that inspect a partition's log.
 
 import { assertEquals } from "@std/assert";
-import { changesOf, countOfShared } from "../../src/store/entries/shared_entry.ts";
+import { changesOf, countOfShared } from "../../src/store/entries/batched_entry.ts";
 
 /** Returns a view of each envelope in a batched entry, in order. */
 export function envelopesOf(entry: Uint8Array): Uint8Array[] {

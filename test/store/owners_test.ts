@@ -3,8 +3,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { IDEMPOTENCY_RETENTION_MS, LEASED_KEYS_MAX, LEASES_MAX } from "../../src/base/limits.ts";
-import { Dedupe } from "../../src/store/dedupe.ts";
-import { EntryGatherer } from "../../src/store/entries/shared_entry.ts";
+import { Dedupe } from "../../src/store/idempotency_table.ts";
+import { EntryGatherer } from "../../src/store/entries/batched_entry.ts";
 import {
   type Command,
   decodeEnvelope,

@@ -3,7 +3,7 @@
 
 import { assert, assertEquals, AssertionError, assertThrows } from "@std/assert";
 import { CodecError } from "../../src/base/codec.ts";
-import { KeyTable, NO_SLOT } from "../../src/store/records/key_table.ts";
+import { KeyTable, NO_SLOT } from "../../src/store/records/hash_index.ts";
 import { Records } from "../../src/store/records/records.ts";
 import type { RecordView } from "../../src/store/types.ts";
 import { generator } from "./random.ts";

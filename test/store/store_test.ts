@@ -1,4 +1,4 @@
-// Example-based tests of commands, conditions, transactions and scans. `rules_test.ts` covers the
+// Example-based tests of commands, conditions, transactions and scans. `invariants_test.ts` covers the
 // invariants, and `model_test.ts` covers random combinations.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";

@@ -22,7 +22,7 @@ import {
   type TxnOperation,
 } from "../../src/store/mod.ts";
 
-import { extendedTxn } from "./txn_words.ts";
+import { extendedTxn } from "./txn_generators.ts";
 
 export { testSeed } from "../support/seed.ts";
 

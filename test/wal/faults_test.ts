@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { InvariantError } from "../../src/base/assert.ts";
 import { segmentName } from "../../src/wal/format.ts";
-import { readMark } from "../../src/wal/mark.ts";
+import { readMark } from "../../src/wal/durable_mark.ts";
 import type { Log } from "../../src/platform/ports.ts";
 import type { Wal } from "../../src/wal/mod.ts";
 import { LogModel } from "./model.ts";

@@ -3,8 +3,8 @@
 
 import type { Json } from "../../../checker/mod.ts";
 import { draw } from "../../random.ts";
-import { number } from "../../report/words.ts";
-import { Rotation } from "../../workloads/rotation.ts";
+import { number } from "../../report/format.ts";
+import { Rotation } from "../../workloads/key_rotation.ts";
 import type { Session } from "../../workloads/session.ts";
 import type {
   Call,
@@ -17,7 +17,7 @@ import type {
 } from "../../workloads/types.ts";
 import { outcomeOf, type Rpc, rpcCall, valueOf } from "../calls.ts";
 import { type Fields, fieldsOf, textOf } from "../json.ts";
-import { flawsOfLogs, type Polled } from "../logs.ts";
+import { flawsOfLogs, type Polled } from "../kafka_checker.ts";
 import { DEFAULTS } from "../options.ts";
 
 const TIMEOUT_MS = 5000;

@@ -2,7 +2,7 @@
 
 import { casRegister, type Json, type Operation } from "../../../checker/mod.ts";
 import { draw } from "../../random.ts";
-import { Rotation } from "../../workloads/rotation.ts";
+import { Rotation } from "../../workloads/key_rotation.ts";
 import type {
   Call,
   WorkloadDefinition,

@@ -10,7 +10,7 @@ import type {
   WorkloadSettings,
 } from "../../workloads/types.ts";
 import { rpcCall, valueOf } from "../calls.ts";
-import { concludeElements } from "../elements.ts";
+import { concludeElements } from "../set_checker.ts";
 import { textOf } from "../json.ts";
 import { DEFAULTS } from "../options.ts";
 import { neighboursOf } from "../topology.ts";

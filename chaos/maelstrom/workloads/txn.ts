@@ -9,8 +9,8 @@ import {
   type TransactionModel,
 } from "../../../checker/mod.ts";
 import { draw } from "../../random.ts";
-import { number } from "../../report/words.ts";
-import { Rotation } from "../../workloads/rotation.ts";
+import { number } from "../../report/format.ts";
+import { Rotation } from "../../workloads/key_rotation.ts";
 import type {
   Call,
   Conclusion,

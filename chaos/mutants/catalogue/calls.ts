@@ -2,9 +2,9 @@
 
 import { killedBy, type Mutant } from "../types.ts";
 
-const sdk = killedBy("test/client/together_test.ts");
+const sdk = killedBy("test/client/batching_test.ts");
 const calls = killedBy("test/client/calls_test.ts");
-const parts = killedBy("test/client/parts_test.ts");
+const parts = killedBy("test/client/internals_test.ts");
 const http = killedBy("test/http/calls_test.ts");
 const access = killedBy("test/http/access/access_test.ts");
 
@@ -14,7 +14,7 @@ export const CALL_MUTANTS: readonly Mutant[] = [
     breaks: "a write that may have taken effect is reported as unknown",
     seenIn: "treating a request without a response as never sent",
     recipe: sdk("deadline"),
-    file: "src/client/calls/gather.ts",
+    file: "src/client/calls/batcher.ts",
     target: "const isUnsent = this.line === undefined && ",
     replacement: "const isUnsent = ",
   },
@@ -33,7 +33,7 @@ export const CALL_MUTANTS: readonly Mutant[] = [
     breaks: "a retry is the same request, even if the cluster map has changed",
     seenIn: "a write applied during a feature level raise, whose retry gets 422",
     recipe: sdk("now"),
-    file: "src/client/calls/caller.ts",
+    file: "src/client/calls/call_executor.ts",
     target: "      isQuick,\n",
     replacement: `
       get isQuick() {
@@ -55,7 +55,7 @@ export const CALL_MUTANTS: readonly Mutant[] = [
     breaks: "a call's outcome is unknown if that of any attempt was",
     seenIn: "an applied write reported as not applied",
     recipe: calls("connection"),
-    file: "src/client/calls/caller.ts",
+    file: "src/client/calls/call_executor.ts",
     target: "if (isWrite(request) && !isUnsent) call.outcome.recordEffect();",
     replacement: "",
   },
@@ -64,7 +64,7 @@ export const CALL_MUTANTS: readonly Mutant[] = [
     breaks: "each call receives its own response",
     seenIn: "matching responses by position although they are sent in completion order",
     recipe: sdk("neither"),
-    file: "src/client/calls/gather.ts",
+    file: "src/client/calls/batcher.ts",
     target: "const parts = answers[i] as AnswerParts;",
     replacement: "const parts = [i, ...answers[i].slice(1)] as unknown as AnswerParts;",
   },
@@ -73,7 +73,7 @@ export const CALL_MUTANTS: readonly Mutant[] = [
     breaks: "a retry is the same request, whether or not it is batched",
     seenIn: "an applied write whose retry gets 422",
     recipe: http("fingerprint"),
-    file: "src/http/calls/key_call.ts",
+    file: "src/http/calls/key_fast_path.ts",
     target: "quickFingerprint(digest, putIdentity(command), command.value)",
     replacement:
       'quickFingerprint(digest, { ...putIdentity(command), route: "/calls" }, command.value)',
@@ -121,7 +121,7 @@ export const CALL_MUTANTS: readonly Mutant[] = [
     breaks: "aborting a call affects only that call",
     seenIn: "one abort signal for the request that carries a batch",
     recipe: sdk("deadline"),
-    file: "src/client/calls/gather.ts",
+    file: "src/client/calls/batcher.ts",
     target: "if (--this.#open > 0) return;",
     replacement: `if (--this.#open > 0) {
       for (const one of this.calls) one.fail(new DOMException("Aborted", "AbortError"));
@@ -132,7 +132,7 @@ export const CALL_MUTANTS: readonly Mutant[] = [
     breaks: "completed calls do not wait for slow calls in their batch",
     seenIn: "responding to a batch only when all its calls have completed",
     recipe: http("completed"),
-    file: "src/http/calls/line.ts",
+    file: "src/http/calls/call_batch.ts",
     target: "if (this.#timer !== undefined) return;",
     replacement: "if (this.#timer !== undefined || this.#open > 0) return;",
   },

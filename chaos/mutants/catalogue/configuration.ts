@@ -60,7 +60,7 @@ export const CONFIGURATION_MUTANTS: readonly Mutant[] = [
     name: "no-pre-vote",
     breaks: "no campaign without a quorum's pre-votes",
     seenIn: "Raft dissertation §9.6",
-    file: "src/replica/core.ts",
+    file: "src/replica/create_raw_node.ts",
     target: "    preVote: true,",
     replacement: "    preVote: false,",
   },

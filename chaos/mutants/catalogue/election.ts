@@ -93,7 +93,7 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
     name: "damaged-replica-that-votes",
     breaks: "acknowledged writes survive",
     seenIn: "Alagappan et al., Protocol-Aware Recovery for Consensus-Based Storage, FAST '18",
-    file: "src/node/hosting/replica_opener.ts",
+    file: "src/node/hosting/replica_factory.ts",
     target: "if (damage !== null) {",
     replacement: "if (damage !== null && partition < 0) {",
   },

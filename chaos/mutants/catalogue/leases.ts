@@ -3,7 +3,7 @@
 import type { Mutant } from "../types.ts";
 
 const LEASES = "deno test -A test/store/leases_test.ts";
-const CLEARINGS = "deno test -A test/store/clearings_test.ts";
+const CLEARINGS = "deno test -A test/store/range_deletions_test.ts";
 
 export const LEASE_MUTANTS: readonly Mutant[] = [
   {
@@ -20,7 +20,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     breaks: "equal state at equal index",
     seenIn: "a replicated counter that is missing from the snapshot",
     recipe: LEASES,
-    file: "src/store/image.ts",
+    file: "src/store/snapshot_codec.ts",
     target: "this.#steps = { sumMs: reader.integer(), term: reader.integer() };",
     replacement: "this.#steps = { sumMs: 0 * reader.integer(), term: reader.integer() };",
   },
@@ -47,7 +47,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     breaks: "a range deletion removes only keys written before it",
     seenIn: "deleting whatever a paginated scan finds",
     recipe: CLEARINGS,
-    file: "src/store/clearings.ts",
+    file: "src/store/range_deletions.ts",
     target: "if (record.revision < id && isLiveAt(record, timeMs)) doomed.push(last);",
     replacement: "if (id > 0 && isLiveAt(record, timeMs)) doomed.push(last);",
   },

@@ -7,7 +7,7 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     name: "stale-route-accepted",
     breaks: "linearizable",
     seenIn: "reads at a primary that was replaced, as Jepsen found in MongoDB 2.6",
-    file: "src/node/peer_requests.ts",
+    file: "src/node/peer_handlers.ts",
     target: `    const hosted = this.ledHere(partition);
     if (hosted === undefined) return this.notLeader(partition);
     const query = kind.readQuery(reader);`,
@@ -71,7 +71,7 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     name: "removal-recorded-in-the-joint-configuration",
     breaks: "the cluster map and the Raft configurations agree",
     seenIn: "Raft §6: the old majority is required until the new configuration is committed",
-    file: "src/partition/intent.ts",
+    file: "src/partition/reconcile.ts",
     target: `    return conf.autoLeave ? wait("the group is leaving a joint configuration") : {
       kind: "leaveJoint",
       epoch,
@@ -83,7 +83,7 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     theme: "sleeping-groups",
     breaks: "a lost leader is replaced",
     seenIn: "CockroachDB's quiesced ranges, which rely on node liveness for this reason",
-    file: "src/node/hosting/peer_news.ts",
+    file: "src/node/hosting/peer_events.ts",
     target: 'if (hosted === undefined || hosted.kind === "damaged") continue;',
     replacement:
       'if (hosted === undefined || hosted.kind === "damaged" || hosted.replica.asleep) continue;',
@@ -93,7 +93,7 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     breaks: "the cluster map and the Raft configurations agree",
     seenIn:
       "Cassandra before transactional metadata: gossip lets nodes disagree about who owns what",
-    file: "src/node/cluster/group_steps.ts",
+    file: "src/node/cluster/replica_reconciler.ts",
     target: '    if (step === null || step.kind === "wait") return;\n',
     replacement: `    const { voters } = replica.configuration.confState;
     const { nodeId: own, memberWatch } = this.#parts as unknown as {
@@ -119,7 +119,7 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     name: "message-for-another-replica-taken",
     breaks: "a replica accepts only messages addressed to it",
     seenIn: "messages to a peer that was destroyed and recreated on the same node",
-    file: "src/node/hosting/hosting.ts",
+    file: "src/node/hosting/replica_manager.ts",
     target: "    if (message.to !== hosted.replicaId) return;\n",
     replacement: "    if (message.to !== hosted.replicaId) {\n" +
       "      return hosted.replica.step({ ...message, to: hosted.replicaId }, wallMs);\n    }\n",

@@ -2,7 +2,7 @@
 
 import { killedBy, type Mutant } from "../types.ts";
 
-const together = killedBy("test/redis/together_test.ts");
+const together = killedBy("test/redis/batching_test.ts");
 
 export const REDIS_MUTANTS: readonly Mutant[] = [
   {
@@ -10,7 +10,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     breaks: "a command is executed at most once",
     seenIn: "optimistic transactions that are retried after any error",
     recipe: together("outcome"),
-    file: "src/redis/execution/read_then_write.ts",
+    file: "src/redis/execution/optimistic_executor.ts",
     target: "      if (!outcome.ok) return { count: replies.length, failure: outcome };",
     replacement: `      if (!outcome.ok && outcome.outcome === "unknown") continue;
       if (!outcome.ok) return { count: replies.length, failure: outcome };`,
@@ -20,7 +20,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     breaks: "a read sees every write committed before it started",
     seenIn: "Raft dissertation §6.4: reads that bypass the log",
     recipe: together("deposed"),
-    file: "src/redis/execution/read_then_write.ts",
+    file: "src/redis/execution/optimistic_executor.ts",
     target: "const answer = basis.isSure\n",
     replacement: "const answer = basis.timeMs >= 0\n",
   },
@@ -28,8 +28,8 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     name: "members-that-left-are-found",
     breaks: "a removed member is not found",
     seenIn: "secondary indexes that are cleaned up lazily",
-    recipe: "deno test -A --filter removal test/redis/long_structures_test.ts",
-    file: "src/redis/structures/long_collections.ts",
+    recipe: "deno test -A --filter removal test/redis/large_collections_test.ts",
+    file: "src/redis_data/large_collections.ts",
     target: "    return this.#isLeftover({ member, score }) ? undefined : score;",
     replacement: "    return score;",
   },
@@ -37,8 +37,8 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     name: "kept-structure-of-another-revision",
     breaks: "a command sees the key's current value",
     seenIn: "caches that are keyed without a version",
-    recipe: "deno test -A --filter another test/redis/structures_test.ts",
-    file: "src/redis/structures/kept_structures.ts",
+    recipe: "deno test -A --filter another test/redis/collections_test.ts",
+    file: "src/redis/structures/decoded_cache.ts",
     target: "kept.revision === revision && kept.kind === kind",
     replacement: "kept.kind === kind",
   },

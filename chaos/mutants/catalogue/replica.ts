@@ -26,7 +26,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "late-disk-waited-for",
     breaks: "a write is acknowledged once it is durable on a majority",
     seenIn: "etcd-raft with asynchronous storage writes applies only locally durable entries",
-    file: "src/replica/core.ts",
+    file: "src/replica/create_raw_node.ts",
     target: "appliesUnstable: true,",
     replacement: "appliesUnstable: false,",
     recipe: "deno test -A --filter late test/sim/slow_disk_test.ts",

@@ -20,7 +20,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     breaks: "acknowledged writes survive power loss",
     seenIn: "Pillai et al., All File Systems Are Not Created Equal, OSDI '14",
     theme: "power-cuts",
-    file: "src/wal/segment_preparer.ts",
+    file: "src/wal/segment_preallocator.ts",
     target: "await disk.syncDirectory(folder);",
     replacement: "",
     recipe:
@@ -80,7 +80,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     breaks: "acknowledged writes survive power loss",
     seenIn: "PostgreSQL's fsync errors, 2018; Rebello et al., ATC '20",
     theme: "out-of-room",
-    file: "src/wal/segment_preparer.ts",
+    file: "src/wal/segment_preallocator.ts",
     target: `      filled += slice.length;
       await file.sync();`,
     replacement: `      filled += slice.length;

@@ -3,10 +3,10 @@
 // colour scheme events, and loads the checker's page into its iframe. Embedded in the page as
 // source text.
 
-import { drawCalls, drawFaults, drawLeaders } from "./lanes.ts";
+import { drawCalls, drawFaults, drawLeaders } from "./timeline.ts";
 import { drawLatency } from "./latency.ts";
 import { drawThroughput } from "./throughput.ts";
-import { describeAt, type Drawn } from "./tips.ts";
+import { describeAt, type Drawn } from "./tooltips.ts";
 import { drawLine, type PageReport, type Shown, type View } from "./frame.ts";
 
 export function startReport(): void {

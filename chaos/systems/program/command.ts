@@ -3,14 +3,14 @@
 
 import { existsSync, statSync } from "node:fs";
 import { resolve } from "node:path";
-import { ContractError } from "../../contract.ts";
+import { ContractError } from "../../api_probe.ts";
 import type { PartitionStatus } from "../../types.ts";
 import type { SystemKind } from "../cluster.ts";
 import type { Command } from "../node_process.ts";
-import type { Layout, LinkShape, Place } from "../places.ts";
-import { Reaping } from "./reaping.ts";
-import { CommandLineError, type CommandWords, commandWords } from "./words.ts";
-import { TRAITS } from "../traits.ts";
+import type { Layout, LinkShape, Place } from "../network_layout.ts";
+import { Reaping } from "./reaper_client.ts";
+import { CommandLineError, type CommandWords, commandWords } from "./shell_split.ts";
+import { TRAITS } from "../capabilities.ts";
 
 /** A user's program, as given on the runner's command line. */
 export interface ProgramOptions {

@@ -3,10 +3,10 @@
 
 import { type ChildProcess, spawn } from "node:child_process";
 import process from "node:process";
-import { until } from "../../wait.ts";
+import { until } from "../../sleep.ts";
 import type { Command, NodeControl } from "../node_process.ts";
 import { BoundedLog } from "./log.ts";
-import { MARK, ProcessTree } from "./tree.ts";
+import { MARK, ProcessTree } from "./process_tree.ts";
 
 /** Timeout for SIGSTOP to take effect. It is generous to allow for a loaded machine. */
 const PAUSE_TIMEOUT_MS = 5000;

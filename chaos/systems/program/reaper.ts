@@ -3,7 +3,7 @@
 // is the PID of a process group leader.
 
 import { TextLineStream } from "@std/streams";
-import { ProcessTree } from "./tree.ts";
+import { ProcessTree } from "./process_tree.ts";
 
 /** Interval between scans. Descendants must be found before their parents exit. */
 const LOOK_MS = 500;

@@ -7,7 +7,7 @@
 import { check, kv, type Operation, register, type Verdict } from "../../../checker/mod.ts";
 import { readHistoryFile } from "../../../checker/cli/files.ts";
 import { ownCpuMs } from "../support/measure.ts";
-import { flagsOf } from "../support/numbers.ts";
+import { flagsOf } from "../support/flags.ts";
 import { kvHistory, registerHistory, toNdjson } from "./checker_histories.ts";
 import { compareWithPorcupine, type Comparison } from "./checker_porcupine.ts";
 

@@ -6,7 +6,7 @@
 import { checkTransactions, type TransactionVerdict } from "../../../checker/mod.ts";
 import { readTransactions } from "../../../checker/cli/transactions.ts";
 import { ownCpuMs } from "../support/measure.ts";
-import { flagsOf } from "../support/numbers.ts";
+import { flagsOf } from "../support/flags.ts";
 import { writeTransactionHistory } from "./transaction_histories.ts";
 
 const LIMIT_S = 20;

@@ -4,7 +4,7 @@
 import { slotOf } from "../../../src/base/slot.ts";
 import { until } from "../../support/wait.ts";
 import type { ClusterView } from "../../../src/node/service.ts";
-import { clusterView, cpuMs, TestCluster, type TestNode } from "../../../test/support/cluster.ts";
+import { clusterView, cpuMs, TestCluster, type TestNode } from "../../support/cluster.ts";
 import { wrk } from "./wrk.ts";
 
 export const VALUE = "v".repeat(128);

@@ -1,6 +1,6 @@
 // Starts clusters of two versions for benchmarks that compare them.
 
-import { TestCluster, type TestClusterOptions } from "../../../test/support/cluster.ts";
+import { TestCluster, type TestClusterOptions } from "../../support/cluster.ts";
 
 /**
  * Starts a cluster `this` from this checkout and, if `against` is set, a cluster `other` from that

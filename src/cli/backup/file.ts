@@ -16,7 +16,7 @@ import {
 } from "../../backup/mod.ts";
 import { CodecError } from "../../base/codec.ts";
 import { EXIT, Exit } from "../exit.ts";
-import type { WantedState } from "./moment.ts";
+import type { WantedState } from "./restore_point.ts";
 import { BackupState } from "./state.ts";
 
 const READ_SIZE_BYTES = 1024 * 1024;

@@ -9,10 +9,10 @@ import type { ClusterView } from "../../client/mod.ts";
 import { Context } from "../context.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
 import { grouped } from "../format.ts";
-import { askAll, endpointsOf } from "../nodes.ts";
+import { askAll, endpointsOf } from "../endpoints.ts";
 import { Progress } from "../progress.ts";
 import { BackupWriter } from "./file.ts";
-import { parseMoment } from "./moment.ts";
+import { parseMoment } from "./restore_point.ts";
 import { restore } from "./restore.ts";
 import { BackupSource } from "./source.ts";
 

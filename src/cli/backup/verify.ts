@@ -5,10 +5,10 @@ import type { Content } from "../../backup/mod.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { durationText, grouped, tableLines } from "../format.ts";
-import type { Moment } from "./moment.ts";
+import type { Moment } from "./restore_point.ts";
 import { BackupSource } from "./source.ts";
-import type { WantedState } from "./moment.ts";
-import { contentOf, openWanted } from "./wanted.ts";
+import type { WantedState } from "./restore_point.ts";
+import { contentOf, openWanted } from "./target_state.ts";
 
 export interface VerifyOptions {
   readonly at: Moment;

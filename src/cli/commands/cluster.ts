@@ -6,7 +6,7 @@ import type { ClusterView } from "../../client/mod.ts";
 import type { Context, Run } from "../context.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
 import { durationText, tableLines } from "../format.ts";
-import { ask, askAll, type Endpoint, endpointsOf, newestOf, urlOf } from "../nodes.ts";
+import { ask, askAll, type Endpoint, endpointsOf, newestOf, urlOf } from "../endpoints.ts";
 import { hashEndpoints } from "./hash.ts";
 
 export function addClusterCommands(program: Command, run: Run): void {

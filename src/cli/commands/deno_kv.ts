@@ -2,12 +2,12 @@
 // file into the cluster, preserving value encodings and TTLs.
 
 import type { Command } from "commander";
-import { denoKvKeyOf } from "../../client/deno_kv/key_parts.ts";
-import { denoKvValueText, textOfValue } from "../../client/deno_kv/v8_value.ts";
+import { denoKvKeyOf } from "../../deno_kv_data/key_parts.ts";
+import { denoKvValueText, textOfValue } from "../../deno_kv_data/v8_value.ts";
 import type { Context, Run } from "../context.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
 import { printable } from "../format.ts";
-import { Filler } from "../gathering.ts";
+import { Filler } from "../bulk_writer.ts";
 import { reasonOf } from "../io.ts";
 import { Progress } from "../progress.ts";
 

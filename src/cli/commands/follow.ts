@@ -13,14 +13,14 @@ import {
   type Kv,
   PontoonError,
 } from "../../client/mod.ts";
-import { latin1OfKey } from "../../client/forms/key.ts";
+import { latin1OfKey } from "../../client/encoding/key.ts";
 import type { Context, Run } from "../context.ts";
 import { EXIT, Exit, messageOf, usage } from "../exit.ts";
 import { keyText } from "../format.ts";
-import { Filler } from "../gathering.ts";
-import { copyParts } from "../long_values.ts";
+import { Filler } from "../bulk_writer.ts";
+import { copyParts } from "../collection_writer.ts";
 import { Progress } from "../progress.ts";
-import { readState, removeState, writeState } from "../progress_file.ts";
+import { readState, removeState, writeState } from "../resume_file.ts";
 
 const EVERYTHING = { prefix: "" };
 const PAGE_SIZE = 2000;

@@ -6,7 +6,7 @@
 import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { tableLines } from "../format.ts";
-import { ask, askAll, type Asking, type Endpoint, endpointsOf } from "../nodes.ts";
+import { ask, askAll, type Asking, type Endpoint, endpointsOf } from "../endpoints.ts";
 
 /** Maximum attempts to find all replicas at one index, which keeps advancing under load. */
 const ROUNDS_MAX = 20;

@@ -5,9 +5,9 @@ import type { Kv } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit, exitCodeOf, messageOf, usage } from "../exit.ts";
 import { keyText } from "../format.ts";
-import { type Change, Filler } from "../gathering.ts";
+import { type Change, Filler } from "../bulk_writer.ts";
 import { encodingOf, HEAD_BYTES, type Line, linesOf, type TextEncoding } from "../input.ts";
-import { type ItemsPart, PartsWriter } from "../long_values.ts";
+import { type ItemsPart, PartsWriter } from "../collection_writer.ts";
 import {
   assertKnown,
   type JsonStrings,
@@ -17,10 +17,10 @@ import {
   partOf,
   ttlMsOf,
   valueOf,
-} from "../operation_line.ts";
+} from "../ndjson_operation.ts";
 import { importDenoKv } from "./deno_kv.ts";
 import { Progress } from "../progress.ts";
-import { removeState, stateToResume, writeState } from "../progress_file.ts";
+import { removeState, stateToResume, writeState } from "../resume_file.ts";
 
 /** Fields allowed in a line. Revisions are ignored, because the cluster assigns its own. */
 const MEMBERS = [

@@ -6,12 +6,12 @@ import { bytesFromLatin1, isUtf8, latin1FromBytes, utf8Bytes } from "../../base/
 import { BYTES_TYPE, TEXT_TYPE } from "../../base/content_type.ts";
 import { KEY_SIZE_BYTES_MAX, VALUE_SIZE_BYTES_MAX_HARD } from "../../base/limits.ts";
 import { type BatchOperation, type Kv, PontoonError } from "../../client/mod.ts";
-import { DATABASES, holdsKey, prefixOfDatabase } from "../../redis/databases.ts";
-import { type Received, ReplyParser, ServerError } from "../../redis/protocol/reply_parser.ts";
-import { pagesOf } from "../../redis/structures/pages.ts";
-import { streamFrom } from "../../redis/structures/foreign_stream.ts";
-import { SortedSet } from "../../redis/structures/sorted_set.ts";
-import { Stream } from "../../redis/structures/stream.ts";
+import { DATABASES, holdsKey, prefixOfDatabase } from "../../redis_data/databases.ts";
+import { type Received, ReplyParser, ServerError } from "../../redis_data/resp/reply_parser.ts";
+import { pagesOf } from "../../redis_data/pages.ts";
+import { streamFrom } from "../../redis_data/stream_import.ts";
+import { SortedSet } from "../../redis_data/sorted_set.ts";
+import { Stream } from "../../redis_data/stream.ts";
 import {
   CONTENT_TYPES,
   decodeStructure,
@@ -19,12 +19,12 @@ import {
   type Kind,
   kindOf,
   type ShortStructure,
-} from "../../redis/structures/structure.ts";
+} from "../../redis_data/codec.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit, exitCodeOf, messageOf, usage } from "../exit.ts";
 import { grouped, keyText, textOf } from "../format.ts";
-import { Filler } from "../gathering.ts";
-import { PartsWriter } from "../long_values.ts";
+import { Filler } from "../bulk_writer.ts";
+import { PartsWriter } from "../collection_writer.ts";
 import { Progress } from "../progress.ts";
 
 /** Number of keys read per batch. All their values are in memory together. */

@@ -6,7 +6,7 @@ import type { ClusterView, Kv } from "../../client/mod.ts";
 import type { Context, Run } from "../context.ts";
 import { usage } from "../exit.ts";
 import { parseDuration } from "../format.ts";
-import { askAll, endpointsOf } from "../nodes.ts";
+import { askAll, endpointsOf } from "../endpoints.ts";
 import { parsePositive } from "../options.ts";
 import {
   type Figures,

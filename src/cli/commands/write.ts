@@ -12,7 +12,7 @@ import type {
 } from "../../client/mod.ts";
 import { PontoonError } from "../../client/mod.ts";
 import { OPERATION_HELP } from "../../client/txn.ts";
-import { parseExactJson } from "../../base/exact_json.ts";
+import { parseExactJson } from "../../base/lossless_json.ts";
 import { TXN_SIZE_BYTES_MAX, VALUE_SIZE_BYTES_MAX_HARD } from "../../base/limits.ts";
 import type { Context, Run } from "../context.ts";
 import { EXIT, Exit, type ExitCode, exitCodeOf, usage } from "../exit.ts";
@@ -26,7 +26,7 @@ import {
   valueText,
 } from "../format.ts";
 import { linesOf, readAll, textOfInput } from "../input.ts";
-import { batchOperationOf } from "../operation_line.ts";
+import { batchOperationOf } from "../ndjson_operation.ts";
 import { addRangeOptions, parseCount } from "../options.ts";
 import { type RangeOptions, selectorOf } from "./read.ts";
 

@@ -1,8 +1,8 @@
-// Sends one HTTP request to one node with a deadline. Retries are handled in `caller.ts`.
+// Sends one HTTP request to one node with a deadline. Retries are handled in `call_executor.ts`.
 
-import type { Alarms } from "./alarms.ts";
+import type { Alarms } from "./deadline_timer.ts";
 import { onAbort } from "./on_abort.ts";
-import type { Answer } from "./verdict.ts";
+import type { Answer } from "./retry_policy.ts";
 
 export interface AttemptInit {
   readonly method: string;

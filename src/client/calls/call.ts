@@ -2,13 +2,13 @@
 // `POST /calls`.
 
 import type { CallOutcome } from "../call_outcome.ts";
-import { base64OfBytes } from "../forms/base64.ts";
+import { base64OfBytes } from "../encoding/base64.ts";
 import type { PontoonError } from "../error.ts";
 import type { Place } from "./limiter.ts";
 import type { PooledNode } from "./node_pool.ts";
 import type { Ticket } from "./session.ts";
-import { TEXT_HEADERS } from "../forms/value.ts";
-import type { Answer, Verdict } from "./verdict.ts";
+import { TEXT_HEADERS } from "../encoding/value.ts";
+import type { Answer, Verdict } from "./retry_policy.ts";
 
 /** A request, independent of the node that receives it. */
 export interface CallRequest {

@@ -2,13 +2,13 @@
 // anything is sent.
 
 import type { CallRequest } from "./call.ts";
-import { type Key, keyTarget, latin1OfKey, withQuery } from "../forms/key.ts";
+import { type Key, keyTarget, latin1OfKey, withQuery } from "../encoding/key.ts";
 import { consistencyParameters } from "../list.ts";
-import { checkedRevision, readEntry, type RecordDocument, ttlText } from "../forms/records.ts";
+import { checkedRevision, readEntry, type RecordDocument, ttlText } from "../encoding/records.ts";
 import type { Routing } from "./routing.ts";
 import type { DeleteOptions, EntryMaybe, JsonOptions, ReadOptions, SetOptions } from "../types.ts";
-import { encodeValue, TEXT_HEADERS, TEXT_TYPE } from "../forms/value.ts";
-import type { Answer } from "./verdict.ts";
+import { encodeValue, TEXT_HEADERS, TEXT_TYPE } from "../encoding/value.ts";
+import type { Answer } from "./retry_policy.ts";
 
 /** Builds `GET /key`. Throws `TypeError`. */
 export function readRequest(routing: Routing, key: Key, options: ReadOptions): CallRequest {

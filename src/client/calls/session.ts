@@ -5,8 +5,8 @@
 // acknowledges the sequence number up to which the cluster may discard cached results. Invariant: a
 // sequence number is never acknowledged while its call may still be retried.
 
-import type { Alarms } from "./alarms.ts";
-import { Row, Standing } from "./row.ts";
+import type { Alarms } from "./deadline_timer.ts";
+import { Row, Standing } from "./intrusive_list.ts";
 
 /**
  * Maximum distance between a new sequence number and the oldest open one in its partition. It

@@ -1,7 +1,7 @@
 // Distributed counter. It is an ordinary key, so HTTP, CLI and Redis clients see the same value.
 
 import type { Kv } from "../client.ts";
-import type { Key } from "../forms/key.ts";
+import type { Key } from "../encoding/key.ts";
 import type { CallOptions } from "../types.ts";
 
 /** A distributed counter. See {@linkcode Kv.counter}. */

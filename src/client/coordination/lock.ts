@@ -1,17 +1,17 @@
-// Distributed locks and leader election. The head of a wait queue (`waiting_line.ts`) holds the
+// Distributed locks and leader election. The head of a wait queue (`wait_queue.ts`) holds the
 // lock or is the leader. Only the fencing token protects a resource, because a paused holder may
 // not know yet that it has lost the lock.
 
 import { CallOutcome } from "../call_outcome.ts";
-import type { Caller } from "../calls/caller.ts";
+import type { Caller } from "../calls/call_executor.ts";
 import { TIMEOUT_MS_MAX } from "../calls/failures.ts";
 import type { Kv } from "../client.ts";
 import { setLongTimer } from "../calls/long_timer.ts";
 import type { Compare } from "../txn.ts";
 import type { CallOptions, Entry, Revision } from "../types.ts";
 import { linePrefix } from "../../base/lock_keys.ts";
-import { Renewable } from "./heartbeat.ts";
-import { askTurn } from "./turn.ts";
+import { Renewable } from "./keep_alive.ts";
+import { askTurn } from "./lock_wait.ts";
 import {
   isFront,
   lineOf,
@@ -19,7 +19,7 @@ import {
   type LockOptions,
   takePlace,
   toFront,
-} from "./waiting_line.ts";
+} from "./wait_queue.ts";
 
 /**
  * A held lock, or the leadership of an election.

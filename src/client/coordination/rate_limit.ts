@@ -1,8 +1,8 @@
 // Distributed rate limiter with fixed or sliding windows. Each check is one transaction.
 
-import { keyMembers, latin1OfKey } from "../forms/key.ts";
+import { keyMembers, latin1OfKey } from "../encoding/key.ts";
 import type { Kv } from "../client.ts";
-import { ttlSeconds } from "../forms/records.ts";
+import { ttlSeconds } from "../encoding/records.ts";
 import type { TxnOperation, TxnOperationResult } from "../txn.ts";
 import type { CallOptions } from "../types.ts";
 import { linePrefix } from "../../base/lock_keys.ts";

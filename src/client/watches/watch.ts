@@ -1,13 +1,13 @@
 // Resumable watch: an async iterator over `GET /watch` that reconnects to any node from the last
 // event's cursor. It delivers each event once, in order per partition, and applies backpressure.
 
-import type { Alarms } from "../calls/alarms.ts";
+import type { Alarms } from "../calls/deadline_timer.ts";
 import { PontoonError } from "../error.ts";
-import { boundParameter, keyOfMembers, latin1OfBound, latin1OfKey } from "../forms/key.ts";
-import type { MapKeeper } from "../calls/map_keeper.ts";
+import { boundParameter, keyOfMembers, latin1OfBound, latin1OfKey } from "../encoding/key.ts";
+import type { MapKeeper } from "../calls/map_refresher.ts";
 import type { NodePool, PooledNode } from "../calls/node_pool.ts";
 import { onAbort } from "../calls/on_abort.ts";
-import { readEntry, type RecordDocument } from "../forms/records.ts";
+import { readEntry, type RecordDocument } from "../encoding/records.ts";
 import type { Routing } from "../calls/routing.ts";
 import type { ServerEvent } from "./sse.ts";
 import type {

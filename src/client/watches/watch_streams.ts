@@ -1,12 +1,12 @@
 // Multiplexes a client's watches over one event stream per node, because browsers allow only six
 // connections per host. Falls back to one connection per watch if a node cannot multiplex.
 
-import type { Alarm, Alarms } from "../calls/alarms.ts";
+import type { Alarm, Alarms } from "../calls/deadline_timer.ts";
 import { HttpAnswer } from "../calls/attempt.ts";
 import { PontoonError } from "../error.ts";
 import type { PooledNode } from "../calls/node_pool.ts";
 import { EventParser, type ServerEvent } from "./sse.ts";
-import { errorOf } from "../calls/verdict.ts";
+import { errorOf } from "../calls/retry_policy.ts";
 
 /** Silence after which a connection counts as lost. Nodes send a heartbeat every 20 s. */
 export const SILENCE_MS_MAX = 45_000;

@@ -7,12 +7,12 @@
 import { useEffect, useState } from "hono/jsx/dom";
 import { healthOf } from "../health.ts";
 import type { DashboardView } from "../view.ts";
-import { short } from "../words.ts";
+import { short } from "../format.ts";
 import { Charts } from "./charts.tsx";
 import { storedToken, storeToken } from "./client.ts";
 import { HealthBanner } from "./health_banner.tsx";
 import { Keys } from "./keys.tsx";
-import { keysPlaceOf } from "./keys_place.ts";
+import { keysPlaceOf } from "./keys_url.ts";
 import type { Live } from "./live.ts";
 import { Members } from "./members.tsx";
 import { Moves } from "./moves.tsx";

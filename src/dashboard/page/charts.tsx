@@ -6,10 +6,10 @@
 
 import { useEffect, useRef, useState } from "hono/jsx/dom";
 import uPlot from "uplot";
-import { latency, short } from "../words.ts";
+import { latency, short } from "../format.ts";
 import type { Live } from "./live.ts";
 import { colour, onColours, Section } from "./ui.tsx";
-import type { Line, Sample } from "./work_history.ts";
+import type { Line, Sample } from "./metrics_history.ts";
 
 const ROWS: readonly { readonly line: Line; readonly name: string; readonly unit: string }[] = [
   { line: "put", name: "Puts", unit: "request to response" },

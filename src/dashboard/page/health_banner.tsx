@@ -4,7 +4,7 @@
 // Banner at the top of the dashboard that shows the health summary or the connection status.
 
 import { healthOf, type Tone } from "../health.ts";
-import { duration } from "../words.ts";
+import { duration } from "../format.ts";
 import type { DashboardView } from "../view.ts";
 import type { Live } from "./live.ts";
 

@@ -2,7 +2,7 @@
 // Model for the key browser: one page of a prefix scan and a total count, both kept current by a
 // watch. New keys that belong on other pages are only counted.
 
-import { latin1OfMembers } from "../../client/forms/key.ts";
+import { latin1OfMembers } from "../../client/encoding/key.ts";
 import { callJson, errorText, events } from "./client.ts";
 import { type KeyRecord, sameKey } from "./values.ts";
 

@@ -5,9 +5,9 @@
 // revision, so a concurrent change is reported as a conflict instead of being overwritten.
 
 import { useEffect, useRef, useState } from "hono/jsx/dom";
-import { denoKvValueText } from "../../client/deno_kv/v8_value.ts";
-import type { KeyMembers } from "../../client/forms/key.ts";
-import { bytes as bytesText, duration, number } from "../words.ts";
+import { denoKvValueText } from "../../deno_kv_data/v8_value.ts";
+import type { KeyMembers } from "../../client/encoding/key.ts";
+import { bytes as bytesText, duration, number } from "../format.ts";
 import { ApiError, call, callJson, errorText } from "./client.ts";
 import type { KeyChange } from "./key_list.ts";
 import { Fact } from "./partition_map.tsx";

@@ -4,10 +4,10 @@
 // The key browser tab: a live, paginated list of the keys with a prefix, next to the key viewer.
 
 import { useEffect, useRef, useState } from "hono/jsx/dom";
-import type { KeyMembers } from "../../client/forms/key.ts";
-import { duration, number } from "../words.ts";
+import type { KeyMembers } from "../../client/encoding/key.ts";
+import { duration, number } from "../format.ts";
 import { FRESH_MS, type KeyChange, KeyList, type ListedKey } from "./key_list.ts";
-import { hashOfKeysPlace, type KeysPlace, keysPlaceOf } from "./keys_place.ts";
+import { hashOfKeysPlace, type KeysPlace, keysPlaceOf } from "./keys_url.ts";
 import { KeyViewer } from "./key_viewer.tsx";
 import { Section } from "./ui.tsx";
 import { keyLabel, sameKey } from "./values.ts";

@@ -4,8 +4,8 @@
 
 import { type DashboardFrame, type DashboardView, viewAfter } from "../view.ts";
 import { ApiError, errorText } from "./client.ts";
-import { sharedEvents } from "./tabs.ts";
-import { WorkHistory } from "./work_history.ts";
+import { sharedEvents } from "./cross_tab_stream.ts";
+import { WorkHistory } from "./metrics_history.ts";
 
 /** Connection state. `refused` needs a valid token; `lost` is retried indefinitely. */
 type Connection = "connecting" | "live" | "lost" | "refused";

@@ -5,11 +5,11 @@
 
 import { useState } from "hono/jsx/dom";
 import type { DashboardView, MemberRow } from "../view.ts";
-import { bytes, counted, duration, short } from "../words.ts";
+import { bytes, counted, duration, short } from "../format.ts";
 import { isSilent } from "../finding.ts";
 import { Fact } from "./partition_map.tsx";
 import { Dialog, Section } from "./ui.tsx";
-import { addVerb, Confirm, memberVerbs, type Verb, VerbList } from "./verbs.tsx";
+import { addVerb, Confirm, memberVerbs, type Verb, VerbList } from "./admin_actions.tsx";
 
 /** Smallest clock offset that is displayed. Network delay makes smaller offsets unreliable. */
 const CLOCK_ERROR_SHOWN_MS = 100;

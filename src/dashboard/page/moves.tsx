@@ -5,7 +5,7 @@
 // blocked.
 
 import type { DashboardView, MoveRow } from "../view.ts";
-import { bytes, counted, duration, list, number } from "../words.ts";
+import { bytes, counted, duration, list, number } from "../format.ts";
 import type { Live } from "./live.ts";
 import { Section } from "./ui.tsx";
 

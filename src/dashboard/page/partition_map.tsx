@@ -7,12 +7,12 @@
 import { useState } from "hono/jsx/dom";
 import { isSilent } from "../finding.ts";
 import type { DashboardView, PartitionRow, ReplicaCell } from "../view.ts";
-import { counted, number, short } from "../words.ts";
+import { counted, number, short } from "../format.ts";
 import type { Live } from "./live.ts";
-import { MapPicture } from "./map_picture.tsx";
+import { MapPicture } from "./partition_map_compact.tsx";
 import { type CellKind, cellKind, cellWords, partitionTitle } from "./replica_cell.ts";
 import { Dialog, Section } from "./ui.tsx";
-import { Confirm, moveVerb, transferVerb, type Verb, VerbList } from "./verbs.tsx";
+import { Confirm, moveVerb, transferVerb, type Verb, VerbList } from "./admin_actions.tsx";
 
 const TABLE_PARTITIONS_MAX = 24;
 const TABLE_MEMBERS_MAX = 12;

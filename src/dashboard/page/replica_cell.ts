@@ -2,7 +2,7 @@
 
 import { isSilent } from "../finding.ts";
 import type { MemberRow, PartitionRow, ReplicaCell } from "../view.ts";
-import { number } from "../words.ts";
+import { number } from "../format.ts";
 
 /** Lag in entries at which a replica is marked as behind. Less is normal under load. */
 const LAG_SHOWN = 100;

@@ -4,7 +4,7 @@
 // Heat map of write load, with one strip per node that shows the hash slots that the node leads.
 
 import type { DashboardView, MemberRow, PartitionRow } from "../view.ts";
-import { counted, number, short } from "../words.ts";
+import { counted, number, short } from "../format.ts";
 import type { Live } from "./live.ts";
 import { isSilent } from "../finding.ts";
 import { colour, prepare, Section, useCanvas } from "./ui.tsx";

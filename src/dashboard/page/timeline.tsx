@@ -4,9 +4,9 @@
 // Timeline of recent cluster events, newest first.
 
 import { useState } from "hono/jsx/dom";
-import { happeningWords } from "../happening_words.ts";
+import { happeningWords } from "../event_text.ts";
 import type { DashboardView } from "../view.ts";
-import { duration } from "../words.ts";
+import { duration } from "../format.ts";
 import { Section } from "./ui.tsx";
 
 const SHOWN = 14;

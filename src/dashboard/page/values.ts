@@ -2,10 +2,10 @@
 // Pure helpers that address keys and format values as JSON, text or a hex dump without altering
 // their contents.
 
-import { denoKvKeyOf } from "../../client/deno_kv/key_parts.ts";
-import { textOfValue } from "../../client/deno_kv/v8_value.ts";
-import { base64UrlOfLatin1, bytesOfLatin1 } from "../../client/forms/base64.ts";
-import { type KeyMembers, latin1OfMembers } from "../../client/forms/key.ts";
+import { denoKvKeyOf } from "../../deno_kv_data/key_parts.ts";
+import { textOfValue } from "../../deno_kv_data/v8_value.ts";
+import { base64UrlOfLatin1, bytesOfLatin1 } from "../../client/encoding/base64.ts";
+import { type KeyMembers, latin1OfMembers } from "../../client/encoding/key.ts";
 
 /** A record without its value, as returned by a `keysOnly` scan. */
 export interface KeyRecord extends KeyMembers {

@@ -1,7 +1,7 @@
 // Audit log for admin operations. It records each operation with its principal and status, as well
 // as requests that access control rejected. Bearer tokens are never logged.
 
-import { LineAllowance } from "../../base/line_allowance.ts";
+import { LineAllowance } from "../../base/log_rate_limiter.ts";
 import type { Clock, Log } from "../../platform/ports.ts";
 
 /**

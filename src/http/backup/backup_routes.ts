@@ -26,19 +26,19 @@ import {
   PARTITION_COPIES_MAX,
   PARTITION_COPIES_OUTLIVED_BYTES_MAX,
 } from "../../base/limits.ts";
-import type { Client } from "../../node/answers.ts";
+import type { Client } from "../../node/response_budget.ts";
 import type { NodeService, RequestOptions } from "../../node/service.ts";
 import type { TimerHandle } from "../../platform/ports.ts";
 import { plainLength, type WatchPosition, WHOLE_REVISION } from "../../store/mod.ts";
 import type { WatchEvent } from "../../store/types.ts";
 import { decodeBase64Url } from "../base64url.ts";
-import { CopyStream, type Probe } from "./copy_stream.ts";
+import { CopyStream, type Probe } from "./dump_stream.ts";
 import { OldBackupTools, UPGRADE_ADVICE } from "./old_backup_tools.ts";
-import type { NodeWideParts } from "../parts.ts";
+import type { NodeWideParts } from "../context.ts";
 import { failureResponse, problem, RequestError } from "../problem.ts";
 import { forwardMode, RequestHeaders, timeoutMsOf } from "../request_headers.ts";
 import { flagOf, parseQuery, partitionIn, splitUrl } from "../request_key.ts";
-import { failure } from "../../node/failure.ts";
+import { failure } from "../../node/errors.ts";
 
 export const BLOCKS_TYPE = "application/vnd.pontoon.blocks";
 /** Time after which a dump that no client is reading is released. */

@@ -9,7 +9,7 @@
 
 import type { PartitionId } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
-import type { Probe } from "./copy_stream.ts";
+import type { Probe } from "./dump_stream.ts";
 
 export const UPGRADE_ADVICE =
   "This kv is too old to back up large Redis collections: upgrade kv to the cluster's version";

@@ -1,7 +1,7 @@
 // OpenAPI descriptions of the backup routes. `backup_routes.ts` validates the requests.
 
 import { z } from "@hono/zod-openapi";
-import type { RouteDescription } from "../description/checked_route.ts";
+import type { RouteDescription } from "../openapi/schema_route.ts";
 import { BLOCKS_TYPE } from "./backup_routes.ts";
 import { problemResponse, RoutingHeaders } from "../keys/openapi_keys.ts";
 

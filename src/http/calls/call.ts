@@ -3,7 +3,7 @@
 
 import { bytesFromLatin1 } from "../../base/bytes.ts";
 import { REQUEST_TIMEOUT_MS_MAX } from "../../base/limits.ts";
-import type { Client } from "../../node/answers.ts";
+import type { Client } from "../../node/response_budget.ts";
 import {
   type AnyProblemCode,
   problemDocument,
@@ -13,7 +13,7 @@ import {
 } from "../problem.ts";
 import { RequestHeaders } from "../request_headers.ts";
 import type { RouteHost } from "../route.ts";
-import type { CallGate } from "../route_target.ts";
+import type { CallGate } from "../route_context.ts";
 
 /** Context shared by all calls of one HTTP request. */
 export interface CallParts {

@@ -8,14 +8,14 @@
 // batches.
 
 import { CALLS_LINE_SIZE_BYTES_MAX } from "../../base/limits.ts";
-import type { LongAnswer } from "../../node/answers.ts";
+import type { LongAnswer } from "../../node/response_budget.ts";
 import { errorResponse, RequestError } from "../problem.ts";
 import { RequestHeaders, requireJson } from "../request_headers.ts";
 import { parseQuery } from "../request_key.ts";
 import type { RouteHost } from "../route.ts";
-import type { RouteTarget } from "../route_target.ts";
+import type { RouteTarget } from "../route_context.ts";
 import type { CallParts } from "./call.ts";
-import { Line } from "./line.ts";
+import { Line } from "./call_batch.ts";
 import { TimeSlices } from "../../node/time_slices.ts";
 import { checkDepth, checkValueCount, mayHaveTooManyValues } from "../json/document.ts";
 import { utf8Bytes } from "../../base/bytes.ts";

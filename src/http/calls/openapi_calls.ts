@@ -1,7 +1,7 @@
-// OpenAPI description of `POST /calls`. `call.ts` and `line.ts` validate the requests.
+// OpenAPI description of `POST /calls`. `call.ts` and `call_batch.ts` validate the requests.
 
 import { z } from "@hono/zod-openapi";
-import type { RouteDescription } from "../description/checked_route.ts";
+import type { RouteDescription } from "../openapi/schema_route.ts";
 import { problemResponse } from "../keys/openapi_keys.ts";
 
 const LineSchema = z.object({

@@ -9,7 +9,7 @@ import { ANSWER_STALLED_MS_MAX } from "../../base/limits.ts";
 import type { DashboardFrame, DashboardView } from "../../dashboard/view.ts";
 import type { NodeService } from "../../node/service.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
-import { composeView } from "./compose.ts";
+import { composeView } from "./build_view.ts";
 
 const INTERVAL_MS = 1_000;
 /** Minimum interval between views. A node failure causes a burst of changes. */

@@ -3,7 +3,7 @@
 
 import type { Principal } from "../../auth/mod.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
-import type { RouteParts } from "../parts.ts";
+import type { RouteParts } from "../context.ts";
 import { problem } from "../problem.ts";
 import { parseQuery, splitUrl } from "../request_key.ts";
 import { DashboardFeed } from "./feed.ts";
@@ -35,7 +35,7 @@ export class DashboardRoutes {
   }
 
   async #build(): Promise<{ html: string; headers: Record<string, string> }> {
-    const { pageHtml, PAGE_SCRIPT, PAGE_STYLE } = await import("../../dashboard/document.ts");
+    const { pageHtml, PAGE_SCRIPT, PAGE_STYLE } = await import("../../dashboard/html.ts");
     const html = pageHtml();
     const hash = (text: string) => toBase64(this.#options.digest.sha256(utf8Bytes(text)));
     return {

@@ -5,7 +5,7 @@
 // Invalid input throws `RequestError`.
 
 import { utf8TextOrUndefined } from "../../base/bytes.ts";
-import { parseExactJson } from "../../base/exact_json.ts";
+import { parseExactJson } from "../../base/lossless_json.ts";
 import { DOCUMENT_LIST_MAX, JSON_DEPTH_MAX, JSON_VALUES_MAX } from "../../base/limits.ts";
 import { RequestError } from "../problem.ts";
 import type { TimeSlices } from "../../node/time_slices.ts";

@@ -6,15 +6,15 @@
 
 import { NO_BYTES } from "../../base/bytes.ts";
 import { ANSWER_CHUNK_SIZE_BYTES, ITEMS_BODY_SIZE_BYTES_MAX } from "../../base/limits.ts";
-import type { LongAnswer } from "../../node/answers.ts";
-import { failure } from "../../node/failure.ts";
+import type { LongAnswer } from "../../node/response_budget.ts";
+import { failure } from "../../node/errors.ts";
 import type { Failure, ItemsAnswer, RequestOptions, WriteAnswer } from "../../node/service.ts";
 import type { Command, Condition, TxnCompare } from "../../store/types.ts";
 import { asksForIdempotency, idempotencyOf } from "../idempotency.ts";
-import { clusterMark, markToGive } from "../cluster_mark.ts";
+import { clusterMark, markToGive } from "../cluster_id_suffix.ts";
 import { incrementOfBody } from "../increment.ts";
 import { additionOf, cursorOf, mayGoOn, pageValuesMax, pageWishOf } from "./items.ts";
-import { readTag, renderRead, renderWrite } from "./key_answers.ts";
+import { readTag, renderRead, renderWrite } from "./key_responses.ts";
 import {
   conditionDetails,
   deleteIdentity,
@@ -30,9 +30,9 @@ import {
   JSON_WHOLE_BYTES_MAX,
   mayHaveTooManyValues,
 } from "../json/document.ts";
-import type { RouteParts } from "../parts.ts";
+import type { RouteParts } from "../context.ts";
 import { errorResponse, failureResponse, RequestError } from "../problem.ts";
-import type { RouteTarget } from "../route_target.ts";
+import type { RouteTarget } from "../route_context.ts";
 import type { BodyReceiver } from "../request_body.ts";
 import {
   acceptsZstd,
@@ -45,12 +45,12 @@ import {
   writeCondition,
 } from "../request_headers.ts";
 import { flagOf } from "../request_key.ts";
-import { ttlMsOf, ttlMsOfBody } from "./time_to_live.ts";
+import { ttlMsOf, ttlMsOfBody } from "./ttl.ts";
 import { appendStaleness, consistencyOf } from "../staleness.ts";
 import { TimeSlices } from "../../node/time_slices.ts";
-import { refuseUnmet } from "../unmet_headers.ts";
+import { refuseUnmet } from "../unsupported_headers.ts";
 import { plainLength } from "../../store/mod.ts";
-import { inPieces } from "../pieces.ts";
+import { inPieces } from "../chunked_body.ts";
 import { isJson, storedContentType } from "../value_format.ts";
 
 /** Body size limit of `POST …/ttl` and `…/increment`, which contain only a few numbers. */

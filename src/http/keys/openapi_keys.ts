@@ -8,9 +8,9 @@ import {
   KEY_SIZE_BYTES_MAX,
   STALENESS_MS_MAX,
 } from "../../base/limits.ts";
-import type { RouteDescription } from "../description/checked_route.ts";
+import type { RouteDescription } from "../openapi/schema_route.ts";
 import { PROBLEM_TYPE } from "../problem.ts";
-import { TTL_SECONDS_MAX, TTL_SECONDS_MIN } from "./time_to_live.ts";
+import { TTL_SECONDS_MAX, TTL_SECONDS_MIN } from "./ttl.ts";
 import {
   DeletedSchema,
   KeyMembers,
@@ -19,7 +19,7 @@ import {
   TimeToLiveSchema,
   TouchedSchema,
   WrittenSchema,
-} from "../description/documents.ts";
+} from "../openapi/schemas.ts";
 import { IncrementMembers } from "../txn/operations.ts";
 
 const IncrementSchema = z.strictObject(IncrementMembers).openapi("Increment");
@@ -193,7 +193,7 @@ function posted(
   };
 }
 
-/** Descriptions by route. `description/api.ts` adds the key parameter. */
+/** Descriptions by route. `openapi/spec.ts` adds the key parameter. */
 export const keyDescriptions = {
   get: {
     request: { query: z.object({ ...ReadQuery, ...PageQuery }), headers: z.object(ReadHeaders) },

@@ -3,8 +3,8 @@
 import { z } from "@hono/zod-openapi";
 import { SCAN_LIMIT_MAX, STALENESS_MS_MAX } from "../../base/limits.ts";
 import { KeyedHeaders, problemResponse, RoutingHeaders } from "../keys/openapi_keys.ts";
-import type { RouteDescription } from "../description/checked_route.ts";
-import { KeyRecordSchema, RecordSchema } from "../description/documents.ts";
+import type { RouteDescription } from "../openapi/schema_route.ts";
+import { KeyRecordSchema, RecordSchema } from "../openapi/schemas.ts";
 import { LINES_TYPE } from "./scan_route.ts";
 
 const Flag = z.enum(["", "true", "false"]).optional();

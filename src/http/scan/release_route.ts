@@ -3,13 +3,13 @@
 
 import type { Principal } from "../../auth/mod.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
-import { OWNER_TAG_BYTES, parseMomentOwner } from "../../node/moment_name.ts";
+import { OWNER_TAG_BYTES, parseMomentOwner } from "../../node/cut_name.ts";
 import type { Digest } from "../../platform/ports.ts";
-import { JSON_INIT } from "../keys/key_answers.ts";
-import type { RouteParts } from "../parts.ts";
+import { JSON_INIT } from "../keys/key_responses.ts";
+import type { RouteParts } from "../context.ts";
 import { problem, RequestError } from "../problem.ts";
 import { parseQuery } from "../request_key.ts";
-import type { RouteTarget } from "../route_target.ts";
+import type { RouteTarget } from "../route_context.ts";
 import { momentOf, SNAPSHOT_PARAMETERS } from "./scan_request.ts";
 
 /** Returns the tag that marks a principal's snapshots. It survives a rotation of the secret. */

@@ -8,7 +8,7 @@ import type { Digest } from "../../platform/ports.ts";
 import { type PageQuery, WHOLE_REVISION } from "../../store/mod.ts";
 import type { Key } from "../../store/types.ts";
 import { bytesParameter, type KeyRange, RANGE_PARAMETERS, rangeOf } from "../key_range.ts";
-import { CursorWriter, type PartitionPosition, readCursor } from "../positions.ts";
+import { CursorWriter, type PartitionPosition, readCursor } from "../cursor_codec.ts";
 import { RequestError } from "../problem.ts";
 import { flagOf } from "../request_key.ts";
 import { type Consistency, consistencyOf } from "../staleness.ts";

@@ -1,7 +1,7 @@
 // OpenAPI descriptions of the `/watch` routes. `watch_route.ts` validates the requests.
 
 import { z } from "@hono/zod-openapi";
-import type { RouteDescription } from "../description/checked_route.ts";
+import type { RouteDescription } from "../openapi/schema_route.ts";
 import { problemResponse, RoutingHeaders } from "../keys/openapi_keys.ts";
 import { EVENTS_TYPE } from "./watch_route.ts";
 import { PROGRESS_INTERVAL_MS } from "./watch_session.ts";

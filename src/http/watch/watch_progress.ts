@@ -2,7 +2,7 @@
 // have the same positions and get progress events at about the same time, so they can share one
 // string.
 
-import { type PartitionPosition, watchCursor } from "../positions.ts";
+import { type PartitionPosition, watchCursor } from "../cursor_codec.ts";
 import { WHOLE_REVISION } from "../../store/mod.ts";
 
 /** Formats a server-sent event. `id` is the cursor for resuming after it. */

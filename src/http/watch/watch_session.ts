@@ -10,7 +10,7 @@ import { ANSWER_STALLED_MS_MAX, WATCH_QUEUE_SIZE_BYTES_MAX } from "../../base/li
 import type { Failure, NodeService, PendingEvents } from "../../node/service.ts";
 import type { Log } from "../../platform/ports.ts";
 import type { WatchEvent, WatchFilter } from "../../store/types.ts";
-import { type PartitionPosition, watchCursor } from "../positions.ts";
+import { type PartitionPosition, watchCursor } from "../cursor_codec.ts";
 import { type AnyProblemCode, failureProblem, problemDocument } from "../problem.ts";
 import { eventText, type ProgressTexts } from "./watch_progress.ts";
 import { keyMember, oneLine, storedMembers, ttlLeftMs } from "../value_format.ts";

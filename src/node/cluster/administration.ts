@@ -12,7 +12,7 @@ import {
   type MetaCommand,
   moveObstacle,
 } from "../../partition/mod.ts";
-import { aboveLevel, failure, unknownMember, unknownPartition } from "../failure.ts";
+import { aboveLevel, failure, unknownMember, unknownPartition } from "../errors.ts";
 import { type Accepted, acceptedOr, type MetaProposals } from "../routing/meta_proposals.ts";
 import type { CopiesAccepted, Failure, MemberChange } from "../api_types.ts";
 import type { Topology } from "../topology.ts";

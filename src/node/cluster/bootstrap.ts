@@ -37,9 +37,9 @@ import {
   decodeControl,
   encodeControl,
   type Identity,
-} from "./control.ts";
+} from "./control_messages.ts";
 import { HandshakeError, type Transport } from "../../transport/mod.ts";
-import type { NodeRecordKeeper } from "./node_record.ts";
+import type { NodeRecordKeeper } from "./node_metadata.ts";
 
 /** Timeout for the response to a control request, once the node has been reached. */
 const CALL_TIMEOUT_MS = 2000;

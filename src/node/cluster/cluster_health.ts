@@ -4,10 +4,10 @@
 
 import type { NodeId, PartitionId, ReplicaId } from "../../base/ids.ts";
 import { ALL_WELL, type ClusterStatus, hasLostQuorum, lostVoters } from "../../partition/mod.ts";
-import type { LeaderSurvey } from "../routing/leader_survey.ts";
-import type { MemoryNews } from "./memory_news.ts";
-import type { MemberWatch } from "./member_watch.ts";
-import type { NodeParts } from "../routing/node_parts.ts";
+import type { LeaderSurvey } from "../routing/leader_discovery.ts";
+import type { MemoryNews } from "./memory_pressure.ts";
+import type { MemberWatch } from "./liveness.ts";
+import type { NodeParts } from "../routing/node_deps.ts";
 
 /** Interval between checks for partitions that have lost their quorum to damage. */
 const LOST_INTERVAL_MS = 500;

@@ -5,11 +5,11 @@
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
 import type { PartitionEntry } from "../../partition/mod.ts";
 import { hears } from "../../replica/followers.ts";
-import { failure, NOT_LEADER, unknownMember, unknownPartition, unreadable } from "../failure.ts";
+import { failure, NOT_LEADER, unknownMember, unknownPartition, unreadable } from "../errors.ts";
 import { RequestOutcome } from "../request_outcome.ts";
-import { decodePlainAnswer, encodeTransferRequest, readable } from "../forward.ts";
+import { decodePlainAnswer, encodeTransferRequest, readable } from "../peer_codec.ts";
 import type { Failure } from "../api_types.ts";
-import type { NodeParts } from "../routing/node_parts.ts";
+import type { NodeParts } from "../routing/node_deps.ts";
 
 /** Delay between attempts to reach the partition's leader. */
 const RETRY_PAUSE_MS = 50;

@@ -12,7 +12,7 @@ import {
   type ControlQuestion,
   decodeControl,
   encodeControl,
-} from "./control.ts";
+} from "./control_messages.ts";
 import {
   announce,
   findMoved,
@@ -20,8 +20,8 @@ import {
   type MembershipParts,
   otherLife,
   takeAnnouncement,
-} from "./whereabouts.ts";
-import { failure } from "../failure.ts";
+} from "./address_discovery.ts";
+import { failure } from "../errors.ts";
 import { type Accepted, acceptedOr } from "../routing/meta_proposals.ts";
 import type { Failure } from "../api_types.ts";
 

@@ -9,7 +9,7 @@ import {
   PARTITION_FILL_MAX,
 } from "../../base/limits.ts";
 import type { PartitionId } from "../../base/ids.ts";
-import type { Hosting } from "./hosting.ts";
+import type { Hosting } from "./replica_manager.ts";
 import type { MemoryGuard } from "./memory_guard.ts";
 
 /** Maximum number of partitions trimmed per pass. Each costs a log entry and a sync. */

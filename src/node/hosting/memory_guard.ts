@@ -15,9 +15,9 @@ import {
 } from "../../base/limits.ts";
 import type { Clock, Log, Process } from "../../platform/ports.ts";
 import { decodeEnvelope, mayGrow } from "../../store/mod.ts";
-import { failure } from "../failure.ts";
+import { failure } from "../errors.ts";
 import type { Failure } from "../api_types.ts";
-import type { MemoryState } from "../meters.ts";
+import type { MemoryState } from "../metrics.ts";
 
 /** Interval between measurements, unless a large volume of writes triggers one earlier. */
 const LOOK_INTERVAL_TICKS = 5;

@@ -16,7 +16,7 @@ import {
   type Store,
 } from "../../store/mod.ts";
 import type { PartitionTime } from "./partition_time.ts";
-import type { Standstill } from "./standstill.ts";
+import type { Standstill } from "./write_barrier.ts";
 
 /** Timeout of the leader's internal proposals. */
 const OWN_TIMEOUT_MS = 5000;

@@ -2,8 +2,8 @@
 
 import type { PartitionId, ReplicaId } from "../../base/ids.ts";
 import type { Entry, HardState } from "../../raft/mod.ts";
-import { pointOf } from "../../replica/group_files.ts";
-import type { SnapshotPoint } from "../../replica/log_port.ts";
+import { pointOf } from "../../replica/group_storage.ts";
+import type { SnapshotPoint } from "../../replica/storage_interfaces.ts";
 import type { RecoveredGroup } from "../../wal/mod.ts";
 
 /** A replica's persistent state at node startup. */

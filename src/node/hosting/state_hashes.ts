@@ -4,9 +4,9 @@
 
 import type { LogIndex, NodeId, PartitionId } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
-import { failure } from "../failure.ts";
-import type { Hosted } from "./group.ts";
-import type { Hosting } from "./hosting.ts";
+import { failure } from "../errors.ts";
+import type { Hosted } from "./hosted_replica.ts";
+import type { Hosting } from "./replica_manager.ts";
 import type { Failure, HashesAnswer, RequestOptions } from "../api_types.ts";
 
 /** Selects one replica, to be hashed once it has applied at least `applied`. */

@@ -3,13 +3,13 @@
 import type { NodeId } from "../../base/ids.ts";
 import type { Member, Move, PartitionEntry } from "../../partition/mod.ts";
 import type { Platform } from "../../platform/ports.ts";
-import type { LevelKeeper } from "../cluster/level_keeper.ts";
-import type { MemberWatch } from "../cluster/member_watch.ts";
-import type { NodeRecordKeeper } from "../cluster/node_record.ts";
-import type { GroupSteps } from "../cluster/group_steps.ts";
-import type { MoveStarter } from "../cluster/move_starter.ts";
+import type { LevelKeeper } from "../cluster/feature_level_manager.ts";
+import type { MemberWatch } from "../cluster/liveness.ts";
+import type { NodeRecordKeeper } from "../cluster/node_metadata.ts";
+import type { GroupSteps } from "../cluster/replica_reconciler.ts";
+import type { MoveStarter } from "../cluster/rebalancer.ts";
 import { type NodeConfig, PONTOON_VERSION } from "../config.ts";
-import type { Hosted } from "../hosting/group.ts";
+import type { Hosted } from "../hosting/hosted_replica.ts";
 import { routingView } from "../routing/routing_view.ts";
 import type {
   ClusterView,
@@ -19,7 +19,7 @@ import type {
   ReplicaView,
 } from "../api_types.ts";
 import type { Topology } from "../topology.ts";
-import type { NodeParts } from "../routing/node_parts.ts";
+import type { NodeParts } from "../routing/node_deps.ts";
 
 interface ViewParts extends NodeParts {
   readonly config: NodeConfig;

@@ -3,8 +3,8 @@
 
 import type { NodeId, PartitionId, Term } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
-import type { Meters } from "../meters.ts";
-import type { Journal } from "./journal.ts";
+import type { Meters } from "../metrics.ts";
+import type { Journal } from "./event_log.ts";
 
 /** A replica's view of its group's leadership. */
 interface Electorate {

@@ -5,18 +5,18 @@ import type { DurationHistogram } from "../../base/histogram.ts";
 import type { LogIndex, NodeId, PartitionId, ReplicaId, Term } from "../../base/ids.ts";
 import type { Platform } from "../../platform/ports.ts";
 import type { Wal } from "../../wal/mod.ts";
-import type { MemberWatch } from "../cluster/member_watch.ts";
-import type { NodeRecordKeeper } from "../cluster/node_record.ts";
+import type { MemberWatch } from "../cluster/liveness.ts";
+import type { NodeRecordKeeper } from "../cluster/node_metadata.ts";
 import { type NodeConfig, PONTOON_VERSION } from "../config.ts";
 import type { DataPartition } from "../hosting/data_partition.ts";
-import type { Hosted } from "../hosting/group.ts";
-import type { Hosting } from "../hosting/hosting.ts";
+import type { Hosted } from "../hosting/hosted_replica.ts";
+import type { Hosting } from "../hosting/replica_manager.ts";
 import type { MemoryGuard } from "../hosting/memory_guard.ts";
 import type { SnapshotSend } from "../hosting/snapshot_transfers.ts";
 import type { Router } from "../routing/router.ts";
 import type { Elections } from "./elections.ts";
-import type { Happening } from "./journal.ts";
-import type { Meters } from "../meters.ts";
+import type { Happening } from "./event_log.ts";
+import type { Meters } from "../metrics.ts";
 import type { Topology } from "../topology.ts";
 
 /** The timed activities: client operations, WAL syncs and applying entries. */

@@ -14,10 +14,10 @@ import {
 import type { Clock } from "../../platform/ports.ts";
 import { NONE } from "../../raft/mod.ts";
 import type { Wal } from "../../wal/mod.ts";
-import type { NodeRecordKeeper } from "../cluster/node_record.ts";
-import type { Hosted } from "../hosting/group.ts";
-import type { Hosting } from "../hosting/hosting.ts";
-import type { LeaderLooks } from "../routing/leader_looks.ts";
+import type { NodeRecordKeeper } from "../cluster/node_metadata.ts";
+import type { Hosted } from "../hosting/hosted_replica.ts";
+import type { Hosting } from "../hosting/replica_manager.ts";
+import type { LeaderLooks } from "../routing/leader_index_probe.ts";
 import type { Topology } from "../topology.ts";
 import type { Elections } from "./elections.ts";
 

@@ -1,10 +1,10 @@
 // Slow request log. Writes one rate-limited line per slow request, with a breakdown of its time. It
 // never logs a value, and logs only a prefix of a key.
 
-import { LineAllowance } from "../../base/line_allowance.ts";
+import { LineAllowance } from "../../base/log_rate_limiter.ts";
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import type { Clock, Log } from "../../platform/ports.ts";
-import type { Hosting } from "../hosting/hosting.ts";
+import type { Hosting } from "../hosting/replica_manager.ts";
 
 /** Maximum logged length of a request's path. */
 const TARGET_LENGTH_MAX = 100;

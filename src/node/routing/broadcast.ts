@@ -6,9 +6,9 @@ import { BytesReader, BytesWriter, CodecError } from "../../base/codec.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
 import { BROADCAST_IN_FLIGHT_BYTES_MAX, BROADCAST_SIZE_BYTES_MAX } from "../../base/limits.ts";
-import { decodePlainAnswer, encodePlainAnswer, readable } from "../forward.ts";
+import { decodePlainAnswer, encodePlainAnswer, readable } from "../peer_codec.ts";
 import type { WireBroadcastResponse } from "../wire_types.ts";
-import type { NodeParts } from "./node_parts.ts";
+import type { NodeParts } from "./node_deps.ts";
 
 const BUDGET_MS = 5_000;
 /** Maximum wait for replies, so that a hung node does not block the sender. */

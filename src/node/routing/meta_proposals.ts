@@ -2,11 +2,11 @@
 
 import { encodeCommand, type MetaCommand, type MetaResult } from "../../partition/mod.ts";
 import type { CallResult } from "../../transport/mod.ts";
-import { failure, unreadable } from "../failure.ts";
-import { decodePlainAnswer, encodeMetaRequest, readable } from "../forward.ts";
+import { failure, unreadable } from "../errors.ts";
+import { decodePlainAnswer, encodeMetaRequest, readable } from "../peer_codec.ts";
 import { RequestOutcome } from "../request_outcome.ts";
 import type { Failure } from "../api_types.ts";
-import type { NodeParts } from "./node_parts.ts";
+import type { NodeParts } from "./node_deps.ts";
 
 /** Delay between attempts while the leader does not change. */
 const RETRY_INTERVAL_MS = 50;

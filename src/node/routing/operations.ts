@@ -2,12 +2,17 @@
 // leader and how it is encoded for a remote one.
 
 import type { PartitionId } from "../../base/ids.ts";
-import { failure, unreadable } from "../failure.ts";
-import { decodeChangesAnswer, decodeWriteAnswer, encodeRequest, RequestKind } from "../forward.ts";
+import { failure, unreadable } from "../errors.ts";
+import {
+  decodeChangesAnswer,
+  decodeWriteAnswer,
+  encodeRequest,
+  RequestKind,
+} from "../peer_codec.ts";
 import type { DataPartition } from "../hosting/data_partition.ts";
 import type { RequestOutcome } from "../request_outcome.ts";
 import type { ChangesAnswer, Failure, WriteAnswer } from "../api_types.ts";
-import type { ReadKind } from "./reads.ts";
+import type { ReadKind } from "./read_kinds.ts";
 
 /** A request that can run locally or be forwarded. */
 export interface Operation<Answer> {

@@ -6,8 +6,8 @@ import type { NodeId } from "../../base/ids.ts";
 import { TOGETHER_HELD_MAX, TOGETHER_HOLD_MS } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import type { Transport } from "../../transport/mod.ts";
-import { failure } from "../failure.ts";
-import { readable } from "../forward.ts";
+import { failure } from "../errors.ts";
+import { readable } from "../peer_codec.ts";
 import type { Failure, ManyReadAnswer } from "../api_types.ts";
 import {
   assembled,

@@ -2,10 +2,10 @@
 
 import type { PartitionId, ReplicaId } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
-import { Freshness } from "./freshness.ts";
-import type { HostedData } from "../hosting/group.ts";
+import { Freshness } from "./staleness_tracker.ts";
+import type { HostedData } from "../hosting/hosted_replica.ts";
 import type { StaleBounds, Staleness } from "../api_types.ts";
-import type { LeaderLooks } from "./leader_looks.ts";
+import type { LeaderLooks } from "./leader_index_probe.ts";
 
 interface Tracked {
   readonly replicaId: ReplicaId;

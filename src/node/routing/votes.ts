@@ -3,9 +3,9 @@
 
 import { assert } from "../../base/assert.ts";
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
-import { isVeto } from "../../store/spread/veto.ts";
+import { isVeto } from "../../store/txn/veto.ts";
 import type { CommandResult, TxnOperationResult, TxnUsage, Veto } from "../../store/types.ts";
-import { failure } from "../failure.ts";
+import { failure } from "../errors.ts";
 import type { Failure, SpreadAnswer, WriteAnswer } from "../api_types.ts";
 import { NO_USAGE, type Part } from "./txn_parts.ts";
 

@@ -6,13 +6,13 @@ import type { PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { WatchPosition } from "../../store/mod.ts";
-import { failure } from "../failure.ts";
-import { readable } from "../forward.ts";
-import type { HostedData } from "../hosting/group.ts";
+import { failure } from "../errors.ts";
+import { readable } from "../peer_codec.ts";
+import type { HostedData } from "../hosting/hosted_replica.ts";
 import type { EventQuery, EventsAnswer, Failure, PendingEvents } from "../api_types.ts";
 import { decodeEventsAnswer, encodeEventsRequest } from "../watch_codec.ts";
 import { type EventBatch, isBehind, type Waiter } from "../hosting/watch_hub.ts";
-import type { NodeParts } from "./node_parts.ts";
+import type { NodeParts } from "./node_deps.ts";
 
 type WatchSourceParts = Pick<NodeParts, "clock" | "hosting" | "leaders" | "topology" | "transport">;
 

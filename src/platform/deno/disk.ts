@@ -6,7 +6,7 @@
 import * as fs from "node:fs";
 import type { Disk, DiskErrorCode, DiskFile, OpenOptions } from "../ports.ts";
 import { DiskError } from "../ports.ts";
-import type { SpareFiles } from "./spare_files.ts";
+import type { SpareFiles } from "./reserved_fds.ts";
 
 const LOCK_FILE = "LOCK";
 

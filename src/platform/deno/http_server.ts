@@ -4,7 +4,7 @@
 import { X509Certificate } from "node:crypto";
 import type { Address, HttpHandler, HttpListener, HttpServer, Log } from "../ports.ts";
 import { formatAddress, targetOf } from "./network.ts";
-import type { SpareFiles } from "./spare_files.ts";
+import type { SpareFiles } from "./reserved_fds.ts";
 import { oneAtATime, type TlsSource } from "./tls_material.ts";
 
 /**

@@ -11,7 +11,7 @@ import { DenoHttpServer } from "./http_server.ts";
 import { DenoLog } from "./log.ts";
 import { DenoNetwork } from "./network.ts";
 import { DenoRandom, NodeDigest } from "./random.ts";
-import { SpareFiles } from "./spare_files.ts";
+import { SpareFiles } from "./reserved_fds.ts";
 import type { TlsSource } from "./tls_material.ts";
 import { TlsNetwork } from "./tls_network.ts";
 import { trimMemory } from "./trim_memory.ts";
@@ -26,7 +26,7 @@ export {
   usableTls,
 } from "./tls_material.ts";
 export { TlsNetwork } from "./tls_network.ts";
-export { tellSupervisor } from "./watchdog.ts";
+export { tellSupervisor } from "./systemd_watchdog.ts";
 export { watchFiles } from "./watched_file.ts";
 export { DenoClock, DenoDisk, DenoHttpServer, DenoLog, DenoNetwork, DenoRandom, NodeDigest };
 

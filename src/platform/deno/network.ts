@@ -1,7 +1,7 @@
 // Implements `Network` over plain TCP with `Deno.listen` and `Deno.connect`.
 
 import type { Address, Connection, Listener, Network } from "../ports.ts";
-import type { ConnectionLimit } from "./spare_files.ts";
+import type { ConnectionLimit } from "./reserved_fds.ts";
 
 /**
  * Parses `host:port` and strips the brackets of an IPv6 host. Returns undefined if it is malformed.

@@ -6,7 +6,7 @@
 import { connect, createServer, type Server, type TLSSocket } from "node:tls";
 import type { Address, Connection, Listener, Log, Network } from "../ports.ts";
 import { formatAddress, targetOf } from "./network.ts";
-import type { ConnectionLimit } from "./spare_files.ts";
+import type { ConnectionLimit } from "./reserved_fds.ts";
 import { oneAtATime, type TlsSource } from "./tls_material.ts";
 
 /** Number of unread bytes above which the socket is paused for backpressure. */

@@ -9,7 +9,7 @@
 
 import type { NodeService } from "../../node/service.ts";
 import type { Key } from "../../store/types.ts";
-import { Follower, type FollowerOptions } from "../push/follower.ts";
+import { Follower, type FollowerOptions } from "../push/history_tailer.ts";
 
 export interface BlockedClientsOptions extends FollowerOptions {
   readonly service: Pick<NodeService, "partitionOf" | "readMany" | "events">;

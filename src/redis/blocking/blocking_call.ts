@@ -4,9 +4,9 @@
 import type { Key } from "../../store/types.ts";
 import type { BlockingCall, Call } from "../commands/command.ts";
 import { WRONG_TYPE } from "../errors.ts";
-import { ErrorReply, NO_LIST, type Reply, WrittenReply } from "../protocol/reply.ts";
-import { draftOfEdit } from "../execution/drafts.ts";
-import { placeOf } from "../execution/transaction.ts";
+import { ErrorReply, NO_LIST, type Reply, WrittenReply } from "../../redis_data/resp/reply.ts";
+import { draftOfEdit } from "../execution/speculative_command.ts";
+import { placeOf } from "../execution/multi_exec.ts";
 import { REDIS_BLOCKING_KEYS_MAX } from "../../base/limits.ts";
 
 /** Maximum timer delay, about 24.8 days. */

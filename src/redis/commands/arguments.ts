@@ -2,7 +2,7 @@
 // spaces.
 
 import { NOT_INTEGER } from "../errors.ts";
-import { CommandError } from "../command_error.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
 
 const INTEGER = /^(?:0|-?[1-9]\d{0,18})$/;
 export const INT64_MAX = 2n ** 63n - 1n;

@@ -5,13 +5,13 @@ import { BYTES_TYPE } from "../../base/content_type.ts";
 import { REDIS_BITFIELD_OPERATIONS_MAX } from "../../base/limits.ts";
 import type { Key, TxnOperation } from "../../store/types.ts";
 import { OPERATION_ERRORS, syntaxError } from "../errors.ts";
-import type { Reply } from "../protocol/reply.ts";
+import type { Reply } from "../../redis_data/resp/reply.ts";
 import { checkString, stringOf } from "../values.ts";
 import { bigIntegerOf } from "./arguments.ts";
-import { parseBitOffset } from "./bits.ts";
+import { parseBitOffset } from "./bitmaps.ts";
 import type { Call, Command, ReadThenWrite, Work } from "./command.ts";
-import { CommandError } from "../command_error.ts";
-import { readOne } from "./reading.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
+import { readOne } from "./read_helpers.ts";
 
 const OVERFLOW_MODES = ["WRAP", "SAT", "FAIL"] as const;
 

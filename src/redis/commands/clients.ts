@@ -3,10 +3,10 @@
 
 import type { Client } from "../client.ts";
 import { syntaxError } from "../errors.ts";
-import { ErrorReply, NO_LIST, OK, type Reply, TextReply } from "../protocol/reply.ts";
+import { ErrorReply, NO_LIST, OK, type Reply, TextReply } from "../../redis_data/resp/reply.ts";
 import { integerOf } from "./arguments.ts";
 import type { Call, Command } from "./command.ts";
-import { CommandError } from "../command_error.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
 import { checkedName } from "./connection.ts";
 import { redirectOf } from "./tracking.ts";
 

@@ -5,12 +5,12 @@ import { allowedParts } from "../../auth/mod.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
 import { pageAfter, type PageQuery } from "../../store/mod.ts";
 import type { Key } from "../../store/types.ts";
-import { clusterIdOf, type Master } from "../directory.ts";
+import { clusterIdOf, type Master } from "../cluster_topology.ts";
 import { failureReply } from "../errors.ts";
-import { MapReply, OK, type Reply, TextReply } from "../protocol/reply.ts";
+import { MapReply, OK, type Reply, TextReply } from "../../redis_data/resp/reply.ts";
 import { integerOf } from "./arguments.ts";
 import type { Call, Command } from "./command.ts";
-import { CommandError } from "../command_error.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
 
 /** Offset of Redis's cluster bus port. Pontoon has no such port, but clients expect the field. */
 const BUS_PORT_DISTANCE = 10_000;

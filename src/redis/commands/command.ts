@@ -12,12 +12,12 @@ import type {
   TxnOperationResult,
 } from "../../store/types.ts";
 import type { Lists } from "../../store/mod.ts";
-import type { Reply } from "../protocol/reply.ts";
+import type { Reply } from "../../redis_data/resp/reply.ts";
 import type { Client, Queued } from "../client.ts";
 import type { RedisContext } from "../context.ts";
-import type { Draft } from "../execution/drafts.ts";
+import type { Draft } from "../execution/speculative_command.ts";
 import type { Waiter } from "../blocking/blocked_clients.ts";
-import type { Structures } from "../structures/structures.ts";
+import type { Structures } from "../structures/accessor.ts";
 
 /** Command flags as reported by COMMAND. Cluster-aware clients use `readonly` for routing. */
 export type Flag =

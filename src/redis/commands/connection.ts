@@ -1,14 +1,14 @@
 // Connection commands: HELLO, AUTH, SELECT, PING, ECHO, RESET and QUIT.
 
-import { isProven, login } from "../admission.ts";
+import { isProven, login } from "../authorization.ts";
 import type { Client } from "../client.ts";
-import { DATABASES } from "../databases.ts";
+import { DATABASES } from "../../redis_data/databases.ts";
 import { NO_AUTH, syntaxError, wrongArguments } from "../errors.ts";
-import { MapReply, OK, type Reply, type RespVersion, Status } from "../protocol/reply.ts";
+import { MapReply, OK, type Reply, type RespVersion, Status } from "../../redis_data/resp/reply.ts";
 import { REDIS_VERSION } from "../version.ts";
 import { int64Of, integerOf } from "./arguments.ts";
 import type { Call, Command } from "./command.ts";
-import { CommandError } from "../command_error.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
 
 /**
  * Valid client names. CLIENT LIST output is split on spaces and newlines, so names must contain

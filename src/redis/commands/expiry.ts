@@ -4,11 +4,11 @@
 
 import type { Expiry, Key, RecordView, TouchOperation } from "../../store/types.ts";
 import { syntaxError } from "../errors.ts";
-import type { Reply } from "../protocol/reply.ts";
+import type { Reply } from "../../redis_data/resp/reply.ts";
 import { bigIntegerOf, INT64_MAX } from "./arguments.ts";
 import type { Call, Command, Work } from "./command.ts";
-import { CommandError } from "../command_error.ts";
-import { readOne } from "./reading.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
+import { readOne } from "./read_helpers.ts";
 
 const SECOND_MS = 1000n;
 const TIME_MS_MAX = BigInt(Number.MAX_SAFE_INTEGER);

@@ -1,11 +1,11 @@
 // COMMAND and its subcommands, which describe the command table. Cluster-aware clients use them to
 // route requests.
 
-import { matcherOf } from "../patterns.ts";
-import { MapReply, type Reply, SetReply, Status } from "../protocol/reply.ts";
+import { matcherOf } from "../glob.ts";
+import { MapReply, type Reply, SetReply, Status } from "../../redis_data/resp/reply.ts";
 import { type Call, type Command, type CommandTable, keysOf } from "./command.ts";
-import { CommandError } from "../command_error.ts";
-import { Cost, spend } from "../budget.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
+import { Cost, spend } from "../../redis_data/budget.ts";
 
 /** ACL category of each command group whose name differs from the group's; null if it has none. */
 const CATEGORY_NAMES: Partial<Record<Command["group"], string | null>> = {

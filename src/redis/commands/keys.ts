@@ -3,16 +3,16 @@
 
 import { isLong } from "../../store/mod.ts";
 import type { Key, TxnOperation } from "../../store/types.ts";
-import { prefixOfDatabase } from "../databases.ts";
+import { prefixOfDatabase } from "../../redis_data/databases.ts";
 import { syntaxError } from "../errors.ts";
-import { copyLongValue } from "../execution/long_values.ts";
-import { OK, Status } from "../protocol/reply.ts";
+import { copyLongValue } from "../execution/large_collection_transfer.ts";
+import { OK, Status } from "../../redis_data/resp/reply.ts";
 import { commandValueOf, typeOf } from "../values.ts";
 import { integerOf } from "./arguments.ts";
 import type { Call, Command, ReadThenWrite, SourceRecord, Work } from "./command.ts";
-import { CommandError } from "../command_error.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
 import { databaseOf } from "./connection.ts";
-import { readMany, readOne } from "./reading.ts";
+import { readMany, readOne } from "./read_helpers.ts";
 
 const ONE_KEY = { first: 1, last: 1, step: 1 } as const;
 const TWO_KEYS = { first: 1, last: 2, step: 1 } as const;

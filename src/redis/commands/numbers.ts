@@ -7,7 +7,7 @@ import type { Key } from "../../store/types.ts";
 import { stringOf } from "../values.ts";
 import { bigIntegerOf, INT64_MIN, integerReply } from "./arguments.ts";
 import type { Command, Work } from "./command.ts";
-import { CommandError } from "../command_error.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
 import { decimalOf, decimalSum } from "./decimal.ts";
 
 const ONE_KEY = { first: 1, last: 1, step: 1 } as const;

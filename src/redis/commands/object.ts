@@ -5,14 +5,14 @@ import { isLong } from "../../store/mod.ts";
 import type { RecordView } from "../../store/types.ts";
 import type { RedisContext } from "../context.ts";
 import { syntaxError } from "../errors.ts";
-import type { Reply } from "../protocol/reply.ts";
-import { structureOf } from "../structures/structures.ts";
-import { kindOf } from "../structures/structure.ts";
+import type { Reply } from "../../redis_data/resp/reply.ts";
+import { structureOf } from "../structures/accessor.ts";
+import { kindOf } from "../../redis_data/codec.ts";
 import { stringOf } from "../values.ts";
 import { int64Of, integerFrom } from "./arguments.ts";
 import type { Command } from "./command.ts";
-import { CommandError } from "../command_error.ts";
-import { readOne } from "./reading.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
+import { readOne } from "./read_helpers.ts";
 
 /** Maximum length of a string that Redis stores with the `embstr` encoding. */
 const EMBEDDED_LENGTH_MAX = 44;

@@ -5,12 +5,12 @@ import { allowsKey } from "../../auth/mod.ts";
 import { maySubscribe, ownsName } from "../push/channel_access.ts";
 import type { Listening } from "../push/channels.ts";
 import type { Client } from "../client.ts";
-import { matcherOf, prefixOf } from "../patterns.ts";
-import { NOTHING, PushReply, type Reply } from "../protocol/reply.ts";
+import { matcherOf, prefixOf } from "../glob.ts";
+import { NOTHING, PushReply, type Reply } from "../../redis_data/resp/reply.ts";
 import type { Call, Command } from "./command.ts";
-import { CommandError } from "../command_error.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
 import { TimeSlices } from "../../node/time_slices.ts";
-import { replyWithinBudget } from "../budget.ts";
+import { replyWithinBudget } from "../../redis_data/budget.ts";
 
 const NO_PERMISSION =
   "NOPERM this user has no permissions to access one of the channels used as arguments";

@@ -6,11 +6,11 @@
 // next sentinel on its list, and so reaches a live node.
 
 import type { NodeId } from "../../base/ids.ts";
-import { clusterIdOf, parseAddress } from "../directory.ts";
+import { clusterIdOf, parseAddress } from "../cluster_topology.ts";
 import type { RedisContext } from "../context.ts";
-import { MapReply, NO_LIST, type Reply, Status } from "../protocol/reply.ts";
+import { MapReply, NO_LIST, type Reply, Status } from "../../redis_data/resp/reply.ts";
 import type { Call, Command } from "./command.ts";
-import { CommandError } from "../command_error.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
 
 /** The name that SENTINEL MASTERS lists: Sentinel's usual one. Other commands accept any name. */
 const MASTER_NAME = "mymaster";

@@ -5,15 +5,15 @@ import { allowsKey } from "../../auth/mod.ts";
 import { REDIS_CLIENTS_MAX } from "../../base/limits.ts";
 import type { Client } from "../client.ts";
 import type { RedisContext } from "../context.ts";
-import { DATABASES, prefixOfDatabase } from "../databases.ts";
+import { DATABASES, prefixOfDatabase } from "../../redis_data/databases.ts";
 import { syntaxError, wrongArguments } from "../errors.ts";
 import { eventFlagsOf } from "../push/notifications.ts";
-import { MapReply, OK, type Reply, Status, TextReply } from "../protocol/reply.ts";
-import { matcherOf } from "../patterns.ts";
+import { MapReply, OK, type Reply, Status, TextReply } from "../../redis_data/resp/reply.ts";
+import { matcherOf } from "../glob.ts";
 import { REDIS_VERSION } from "../version.ts";
 import { integerOf } from "./arguments.ts";
 import type { Call, Command } from "./command.ts";
-import { CommandError } from "../command_error.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
 
 type Fields = Readonly<Record<string, string | number>>;
 

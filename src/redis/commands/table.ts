@@ -3,13 +3,13 @@
 
 import { wrongArguments } from "../errors.ts";
 import { BIT_FIELD_COMMANDS } from "./bit_fields.ts";
-import { BIT_COMMANDS } from "./bits.ts";
+import { BIT_COMMANDS } from "./bitmaps.ts";
 import { CLIENT_COMMANDS } from "./clients.ts";
 import { CLUSTER_COMMANDS } from "./cluster.ts";
 import type { Queued } from "../client.ts";
 import { type Command, type CommandTable, keysOf } from "./command.ts";
-import { CommandError } from "../command_error.ts";
-import { COMMON_TEXT_COMMANDS } from "./common_text.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
+import { COMMON_TEXT_COMMANDS } from "./lcs.ts";
 import { CONNECTION_COMMANDS } from "./connection.ts";
 import { EXPIRY_COMMANDS } from "./expiry.ts";
 import { INTROSPECTION_COMMANDS } from "./introspection.ts";
@@ -17,7 +17,7 @@ import { KEY_COMMANDS } from "./keys.ts";
 import { KEYSPACE_COMMANDS } from "./keyspace.ts";
 import { NUMBER_COMMANDS } from "./numbers.ts";
 import { OBJECT_COMMANDS } from "./object.ts";
-import { Status } from "../protocol/reply.ts";
+import { Status } from "../../redis_data/resp/reply.ts";
 import { PUBSUB_COMMANDS } from "./pubsub.ts";
 import { SCRIPTING_COMMANDS } from "./scripting.ts";
 import { SENTINEL_COMMANDS } from "./sentinel.ts";

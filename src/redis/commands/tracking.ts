@@ -2,13 +2,13 @@
 
 import { allowsKey } from "../../auth/mod.ts";
 import type { Client } from "../client.ts";
-import { prefixOfDatabase } from "../databases.ts";
+import { prefixOfDatabase } from "../../redis_data/databases.ts";
 import { syntaxError } from "../errors.ts";
-import { MapReply, OK, type Reply, SetReply } from "../protocol/reply.ts";
+import { MapReply, OK, type Reply, SetReply } from "../../redis_data/resp/reply.ts";
 import type { TrackingOptions } from "../push/tracking.ts";
 import { integerOf } from "./arguments.ts";
 import type { Call, Command } from "./command.ts";
-import { CommandError } from "../command_error.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
 import { REDIS_TRACKED_PREFIXES_MAX } from "../../base/limits.ts";
 
 const OTHER_MODE = "before disabling tracking for this client, and then re-enabling it with a " +

@@ -1,13 +1,13 @@
 // The transaction commands MULTI, EXEC, DISCARD, WATCH and UNWATCH. As in Redis, a command that
-// fails during EXEC does not roll back the others. Execution is in `execution/transaction.ts`.
+// fails during EXEC does not roll back the others. Execution is in `execution/multi_exec.ts`.
 
 import { REDIS_QUEUED_MAX, REDIS_QUEUED_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import type { Client, Queued, Transaction } from "../client.ts";
-import { prefixOfDatabase } from "../databases.ts";
-import { OK, type Reply } from "../protocol/reply.ts";
-import { executionOf, sightsOf } from "../execution/transaction.ts";
+import { prefixOfDatabase } from "../../redis_data/databases.ts";
+import { OK, type Reply } from "../../redis_data/resp/reply.ts";
+import { executionOf, sightsOf } from "../execution/multi_exec.ts";
 import type { Call, Command, PlainManner } from "./command.ts";
-import { CommandError } from "../command_error.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
 import { databaseOf } from "./connection.ts";
 
 /**

@@ -7,7 +7,7 @@
 import type { PartitionId, Revision } from "../../base/ids.ts";
 import { type WatchPosition, WHOLE_REVISION } from "../../store/mod.ts";
 import type { Key, RecordView, TxnOperation, TxnOperationResult } from "../../store/types.ts";
-import { type Done, hasEffect, type KeyspaceOptions, persist } from "./answers.ts";
+import { type Done, hasEffect, type KeyspaceOptions, persist } from "./keyspace_results.ts";
 
 /** Polling interval while the replica that serves the history has not yet applied a revision. */
 const CATCH_UP_PAUSE_MS = 10;

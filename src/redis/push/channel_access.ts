@@ -4,8 +4,8 @@
 
 import { allowsKey, type Principal } from "../../auth/mod.ts";
 import type { Key } from "../../store/types.ts";
-import { prefixOfDatabase } from "../databases.ts";
-import { prefixOf } from "../patterns.ts";
+import { prefixOfDatabase } from "../../redis_data/databases.ts";
+import { prefixOf } from "../glob.ts";
 
 /** The channel on which RESP2 clients receive redirected invalidations. */
 export const INVALIDATION_CHANNEL = "__redis__:invalidate";

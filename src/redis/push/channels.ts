@@ -5,15 +5,15 @@
 import { BytesReader, BytesWriter } from "../../base/codec.ts";
 import type { Key } from "../../store/types.ts";
 import type { Client } from "../client.ts";
-import { type BoundedMatcher, compileBoundedMatcher } from "../patterns.ts";
-import { PushReply } from "../protocol/reply.ts";
+import { type BoundedMatcher, compileBoundedMatcher } from "../glob.ts";
+import { PushReply } from "../../redis_data/resp/reply.ts";
 import { mayReceive } from "./channel_access.ts";
 import {
   REDIS_PATTERNS_MAX,
   REDIS_PATTERNS_SIZE_BYTES_MAX,
   REDIS_WORK_UNITS_MAX,
 } from "../../base/limits.ts";
-import { CommandError } from "../command_error.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
 
 /** Kind of subscription: SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE. */
 export type Listening = "channel" | "pattern" | "shard";

@@ -4,12 +4,12 @@
 
 import type { Clock } from "../../platform/ports.ts";
 import type { WatchEvent } from "../../store/types.ts";
-import type { Changes } from "./changes.ts";
+import type { Changes } from "./change_feed.ts";
 import { NOTIFICATION_PREFIX } from "./channel_access.ts";
 import type { Channels, Listening } from "./channels.ts";
-import { nameOfKey } from "../databases.ts";
-import { prefixOf } from "../patterns.ts";
-import { kindOf } from "../structures/structure.ts";
+import { nameOfKey } from "../../redis_data/databases.ts";
+import { prefixOf } from "../glob.ts";
+import { kindOf } from "../../redis_data/codec.ts";
 
 /** Event classes that `A` stands for, in Redis's order. `REST` has the remaining flags. */
 const CLASSES = "g$lshzxetd";

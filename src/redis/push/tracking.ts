@@ -8,11 +8,11 @@ import type { Clock } from "../../platform/ports.ts";
 import type { Key, WatchEvent } from "../../store/types.ts";
 import { Authors } from "./authors.ts";
 import { INVALIDATION_CHANNEL } from "./channel_access.ts";
-import type { Changes } from "./changes.ts";
+import type { Changes } from "./change_feed.ts";
 import type { Client } from "../client.ts";
 import { type Command, keysOf } from "../commands/command.ts";
-import { nameOfKey } from "../databases.ts";
-import { PushReply } from "../protocol/reply.ts";
+import { nameOfKey } from "../../redis_data/databases.ts";
+import { PushReply } from "../../redis_data/resp/reply.ts";
 
 /** Options of CLIENT TRACKING. */
 export interface TrackingOptions {

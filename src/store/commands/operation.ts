@@ -3,7 +3,7 @@
 import { type BytesReader, type BytesWriter, CodecError } from "../../base/codec.ts";
 import type { Expiry, Key, TxnOperation } from "../types.ts";
 import { INT64_MAX, INT64_MIN } from "./numbers.ts";
-import type { Answer, Work } from "./work.ts";
+import type { Answer, Work } from "./txn_context.ts";
 
 /** A key, or the range [start, end), that a transaction accesses. */
 export interface Touched {

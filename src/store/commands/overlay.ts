@@ -4,9 +4,9 @@
 
 import type { Revision } from "../../base/ids.ts";
 import { type Lease, Leases } from "../leases.ts";
-import type { ListsChange } from "../long/change.ts";
-import type { LongVersion } from "../long/documents.ts";
-import { CountedLists, type Lists } from "../long/edits.ts";
+import type { ListsChange } from "../collections/change.ts";
+import type { LongVersion } from "../collections/documents.ts";
+import { CountedLists, type Lists } from "../collections/edits.ts";
 import { plainRecord } from "../records/record_page.ts";
 import { compareKeys } from "../tree.ts";
 import type {

@@ -20,10 +20,10 @@ import {
   pick,
   tagged,
   U32,
-} from "../entries/forms.ts";
+} from "../entries/codecs.ts";
 import type { Held, OperationError, TxnOperationResult } from "../types.ts";
 import { readStoredValue, writeStoredValue } from "../value.ts";
-import { heldWithoutRecord } from "./kept.ts";
+import { heldWithoutRecord } from "./cached_result.ts";
 
 const ERRORS: readonly OperationError[] = [
   "not-a-number",

@@ -6,7 +6,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { BytesReader, BytesWriter } from "../../base/codec.ts";
-import { heldWithoutRecord } from "../commands/kept.ts";
+import { heldWithoutRecord } from "../commands/cached_result.ts";
 import { ERROR, RESULT } from "../commands/result_codec.ts";
 import type { CommandResult, TxnOperationResult } from "../types.ts";
 import {
@@ -21,7 +21,7 @@ import {
   U16,
   U32,
   U8,
-} from "./forms.ts";
+} from "./codecs.ts";
 
 const RESULTS_MAX = 255;
 

@@ -10,18 +10,18 @@ import { assert } from "../../base/assert.ts";
 import { copyRange, copyWords, latin1FromRange, writeLatin1 } from "../../base/bytes.ts";
 import type { Revision } from "../../base/ids.ts";
 import { VALUE_SIZE_BYTES_MAX_HARD } from "../../base/limits.ts";
-import { Cleaner } from "./cleaner.ts";
+import { Cleaner } from "./compactor.ts";
 import { numberOfType, numberOfTypeAt } from "../entries/content_types.ts";
-import { KeyProbe } from "./key_probe.ts";
-import { KeyTable, NO_SLOT } from "./key_table.ts";
-import { changeText, type ListsChange } from "../long/change.ts";
-import { CountedLists, type Lists } from "../long/edits.ts";
-import { listsSizeBytes, LongValues, type VersionKeeper } from "../long/long_values.ts";
+import { KeyProbe } from "./key_view.ts";
+import { KeyTable, NO_SLOT } from "./hash_index.ts";
+import { changeText, type ListsChange } from "../collections/change.ts";
+import { CountedLists, type Lists } from "../collections/edits.ts";
+import { listsSizeBytes, LongValues, type VersionKeeper } from "../collections/collection_table.ts";
 import { PAGES_MAX, type Place, RecordHeap, type Stream } from "./record_heap.ts";
 import { checkKeyLength, EXPIRY_SIZE_BYTES, headSize, type StoredRecord } from "./record_page.ts";
-import { SharedWords } from "../entries/shared_words.ts";
-import { SlotOrder } from "./slot_order.ts";
-import { TableFill } from "./table_fill.ts";
+import { SharedWords } from "./cow_uint32_array.ts";
+import { SlotOrder } from "./ordered_index.ts";
+import { TableFill } from "./hash_index_loader.ts";
 import type { Key, PartitionTimeMs } from "../types.ts";
 import {
   type CommandValue,

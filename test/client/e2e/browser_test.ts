@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { bundleClient } from "../../../scripts/build_client.ts";
 import { freePorts } from "../../../scripts/support/ports.ts";
 import { browserTest, withWindow } from "../../support/browser.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { TestCluster } from "../../../scripts/support/cluster.ts";
 
 const PAGE = `<!doctype html><title>page</title><script type="module">
 import { connect } from "./mod.js";

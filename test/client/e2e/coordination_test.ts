@@ -4,7 +4,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { connect, type Entry } from "../../../src/client/mod.ts";
 import { until } from "../../../scripts/support/wait.ts";
 import { run } from "../../cli/terminal.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { TestCluster } from "../../../scripts/support/cluster.ts";
 
 const cluster = TestCluster.start({ nodes: 3, partitions: 4 });
 await cluster.ready();

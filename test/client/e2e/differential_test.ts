@@ -4,7 +4,7 @@
 import { seededRandom } from "../../../chaos/random.ts";
 import { assertEquals } from "@std/assert";
 import { connect, type Kv } from "../../../src/client/mod.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { TestCluster } from "../../../scripts/support/cluster.ts";
 import { testSeed } from "../../support/seed.ts";
 
 const ROUNDS = 12;

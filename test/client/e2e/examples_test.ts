@@ -6,7 +6,7 @@ import { freePorts } from "../../../scripts/support/ports.ts";
 import { until } from "../../../scripts/support/wait.ts";
 import { connect } from "../../../src/client/mod.ts";
 import { browserTest, withWindow } from "../../support/browser.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { TestCluster } from "../../../scripts/support/cluster.ts";
 import { lacks } from "../../support/needs.ts";
 
 const EXAMPLES = new URL("../../../src/client/examples/", import.meta.url);

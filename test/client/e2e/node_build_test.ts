@@ -3,7 +3,7 @@
 
 import { assertEquals } from "@std/assert";
 import { buildClient } from "../../../scripts/build_client.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { TestCluster } from "../../../scripts/support/cluster.ts";
 import { findProgram } from "../../../scripts/support/find_program.ts";
 import { lacks } from "../../support/needs.ts";
 

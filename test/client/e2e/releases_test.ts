@@ -4,7 +4,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { connect, type Kv } from "../../../src/client/mod.ts";
 import { until } from "../../../scripts/support/wait.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { TestCluster } from "../../../scripts/support/cluster.ts";
 import { commitNamed, layOut } from "../../support/earlier_version.ts";
 
 const RELEASES = ["711650c656", "a7bf8a5f9a"];

@@ -6,7 +6,7 @@ import { check, kv as kvModel, type Operation } from "../../../checker/mod.ts";
 import type { KvInput, KvOutput } from "../../../checker/mod.ts";
 import { connect, type Kv, PontoonError } from "../../../src/client/mod.ts";
 import { until } from "../../../scripts/support/wait.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { TestCluster } from "../../../scripts/support/cluster.ts";
 
 const WORKERS = 64;
 const REGISTERS = 24;

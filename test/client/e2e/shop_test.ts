@@ -4,7 +4,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { connect } from "../../../src/client/mod.ts";
 import { audit, open, order } from "../../../src/client/examples/shop.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { TestCluster } from "../../../scripts/support/cluster.ts";
 
 const CUSTOMERS = ["ada", "bob", "eve", "joe"];
 const KILLS = 2;

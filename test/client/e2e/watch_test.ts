@@ -4,7 +4,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { connect } from "../../../src/client/mod.ts";
 import { until } from "../../../scripts/support/wait.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { TestCluster } from "../../../scripts/support/cluster.ts";
 
 const KEYS = 12;
 const TIMEOUT_MS = 30_000;

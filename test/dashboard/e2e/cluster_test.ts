@@ -2,7 +2,7 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { until } from "../../../scripts/support/wait.ts";
-import { clusterView, TestCluster, type TestNode } from "../../support/cluster.ts";
+import { clusterView, TestCluster, type TestNode } from "../../../scripts/support/cluster.ts";
 import { browserTest } from "../../support/browser.ts";
 import { PATIENCE_MS, shownLeader, waitUntilWell, withPage } from "./page_host.ts";
 

@@ -3,7 +3,7 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import type { Page } from "playwright-core";
-import { TestCluster } from "../../support/cluster.ts";
+import { TestCluster } from "../../../scripts/support/cluster.ts";
 import { browserTest } from "../../support/browser.ts";
 import { waitUntilWell, withPage } from "./page_host.ts";
 

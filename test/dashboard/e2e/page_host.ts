@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import type { Page } from "playwright-core";
-import { pageHtml } from "../../../src/dashboard/document.ts";
+import { pageHtml } from "../../../src/dashboard/html.ts";
 import type { DashboardView } from "../../../src/dashboard/view.ts";
 import { until } from "../../../scripts/support/wait.ts";
 import { withWindow } from "../../support/browser.ts";

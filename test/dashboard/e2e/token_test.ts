@@ -1,7 +1,7 @@
 // Browser test of the dashboard on a cluster that requires bearer tokens.
 
 import { assertEquals } from "@std/assert";
-import { TestCluster } from "../../support/cluster.ts";
+import { TestCluster } from "../../../scripts/support/cluster.ts";
 import { browserTest } from "../../support/browser.ts";
 import { waitUntilWell, withPage } from "./page_host.ts";
 

@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { connect } from "../../../src/client/mod.ts";
 import { run } from "../../cli/terminal.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { TestCluster } from "../../../scripts/support/cluster.ts";
 
 Deno.env.set("DENO_KV_ACCESS_TOKEN", "any");
 

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { until } from "../../../scripts/support/wait.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { TestCluster } from "../../../scripts/support/cluster.ts";
 
 Deno.env.set("DENO_KV_ACCESS_TOKEN", "any");
 

@@ -3,7 +3,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { run } from "../../cli/terminal.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { TestCluster } from "../../../scripts/support/cluster.ts";
 
 Deno.env.set("DENO_KV_ACCESS_TOKEN", "any");
 

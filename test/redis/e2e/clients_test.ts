@@ -9,7 +9,7 @@ import KeyvRedis from "@keyv/redis";
 import { BurstyRateLimiter, RateLimiterRedis } from "rate-limiter-flexible";
 import { createClient } from "redis";
 import Redlock from "redlock";
-import { TestCluster } from "../../support/cluster.ts";
+import { TestCluster } from "../../../scripts/support/cluster.ts";
 
 async function opened() {
   const cluster = TestCluster.start({ nodes: 3, partitions: 4, redis: true });

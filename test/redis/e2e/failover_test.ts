@@ -6,8 +6,8 @@ import { Redis } from "ioredis";
 import { createClient } from "redis";
 import { sleep, until } from "../../../scripts/support/wait.ts";
 import { DenoNetwork } from "../../../src/platform/deno/mod.ts";
-import { ServerError } from "../../../src/redis/protocol/reply_parser.ts";
-import { TestCluster, type TestNode } from "../../support/cluster.ts";
+import { ServerError } from "../../../src/redis_data/resp/reply_parser.ts";
+import { TestCluster, type TestNode } from "../../../scripts/support/cluster.ts";
 import { TestClient } from "../client.ts";
 
 const CLIENTS = 12;

@@ -6,7 +6,7 @@ import { Buffer } from "node:buffer";
 import { Redis } from "ioredis";
 import { freePorts } from "../../../scripts/support/ports.ts";
 import { run } from "../../cli/terminal.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { TestCluster } from "../../../scripts/support/cluster.ts";
 
 Deno.test("import copies the keys of a running Redis with their values and TTLs", async () => {
   await using source = TestCluster.start({ nodes: 1, partitions: 2, redis: true });

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { TextLineStream } from "@std/streams";
 import { Cluster, Redis } from "ioredis";
-import { TestCluster } from "../../support/cluster.ts";
+import { TestCluster } from "../../../scripts/support/cluster.ts";
 import { lacks, SYSTEM_PYTHON } from "../../support/needs.ts";
 
 /** Client that writes to its own set. */

@@ -4,8 +4,8 @@
 // - A replica is deleted only if it is not a voter in its group's latest configuration.
 
 import type { PartitionId, ReplicaId } from "../../../src/base/ids.ts";
-import type { Hosted } from "../../../src/node/hosting/group.ts";
-import type { Hosting } from "../../../src/node/hosting/hosting.ts";
+import type { Hosted } from "../../../src/node/hosting/hosted_replica.ts";
+import type { Hosting } from "../../../src/node/hosting/replica_manager.ts";
 import { type ClusterMap, decodeCommand, UNKNOWN_MAP } from "../../../src/partition/mod.ts";
 import type { GroupFacts, Watched } from "./facts.ts";
 import { Violation } from "./violation.ts";

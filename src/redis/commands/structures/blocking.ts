@@ -2,11 +2,11 @@
 // queues rely on. Inside MULTI/EXEC they do not block.
 
 import type { Key } from "../../../store/types.ts";
-import { NO_LIST, type Reply } from "../../protocol/reply.ts";
-import type { Structures } from "../../structures/structures.ts";
+import { NO_LIST, type Reply } from "../../../redis_data/resp/reply.ts";
+import type { Structures } from "../../structures/accessor.ts";
 import type { BlockingCall, Call, Command, Edit } from "../command.ts";
-import { CommandError } from "../../command_error.ts";
-import { countedKeysIfAny, type FirstOf, TWO_KEYS } from "./define.ts";
+import { CommandError } from "../../../redis_data/command_error.ts";
+import { countedKeysIfAny, type FirstOf, TWO_KEYS } from "./command_builders.ts";
 import { type End, endOf, move, popMany, takeFromFirst } from "./lists.ts";
 import { numberOf } from "./scores.ts";
 import { popManyScored, takeScoredFromFirst } from "./sorted_sets.ts";

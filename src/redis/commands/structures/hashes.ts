@@ -1,13 +1,13 @@
 // Hash commands (HSET, HGET, HINCRBY, HSCAN and others).
 
 import { NOT_FLOAT, wrongArguments } from "../../errors.ts";
-import { MapReply, OK, PairsReply, type Reply } from "../../protocol/reply.ts";
+import { MapReply, OK, PairsReply, type Reply } from "../../../redis_data/resp/reply.ts";
 import { bigIntegerOf, INT64_MAX, INT64_MIN, int64Of, integerReply } from "../arguments.ts";
 import type { Call, Command, Edit } from "../command.ts";
-import { CommandError } from "../../command_error.ts";
-import type { StructureKinds } from "../../structures/structure.ts";
+import { CommandError } from "../../../redis_data/command_error.ts";
+import type { StructureKinds } from "../../../redis_data/codec.ts";
 import { decimalOf, decimalSum } from "../decimal.ts";
-import { changing, family, looking, ONE_KEY, sampling, scanning } from "./define.ts";
+import { changing, family, looking, ONE_KEY, sampling, scanning } from "./command_builders.ts";
 
 type Hash = StructureKinds["hash"];
 

@@ -3,12 +3,12 @@
 import { REDIS_ITEMS_COMPARED_MAX } from "../../../base/limits.ts";
 import type { Key } from "../../../store/types.ts";
 import { syntaxError, wrongArguments } from "../../errors.ts";
-import { NO_LIST, OK, type Reply } from "../../protocol/reply.ts";
-import type { Structures } from "../../structures/structures.ts";
-import type { StructureKinds } from "../../structures/structure.ts";
+import { NO_LIST, OK, type Reply } from "../../../redis_data/resp/reply.ts";
+import type { Structures } from "../../structures/accessor.ts";
+import type { StructureKinds } from "../../../redis_data/codec.ts";
 import { integerFrom, integerOf } from "../arguments.ts";
 import type { Call, Command, Edit } from "../command.ts";
-import { CommandError } from "../../command_error.ts";
+import { CommandError } from "../../../redis_data/command_error.ts";
 import {
   changing,
   countedKeys,
@@ -21,8 +21,8 @@ import {
   ONE_KEY,
   placesOf,
   TWO_KEYS,
-} from "./define.ts";
-import { Cost, spend } from "../../budget.ts";
+} from "./command_builders.ts";
+import { Cost, spend } from "../../../redis_data/budget.ts";
 
 export type End = "left" | "right";
 

@@ -7,13 +7,13 @@ import { HASH_COMMANDS } from "./hashes.ts";
 import { LIST_COMMANDS } from "./lists.ts";
 import { SET_COMMANDS } from "./sets.ts";
 import { SORTING_COMMANDS } from "./sorting.ts";
-import { SORTED_SET_COMBINATION_COMMANDS } from "./sorted_set_combinations.ts";
+import { SORTED_SET_COMBINATION_COMMANDS } from "./sorted_set_algebra.ts";
 import { SORTED_SET_RANGE_COMMANDS } from "./sorted_set_ranges.ts";
 import { SORTED_SET_COMMANDS } from "./sorted_sets.ts";
 import { STREAM_GROUP_COMMANDS } from "./stream_groups.ts";
 import { STREAM_INFO_COMMANDS } from "./stream_info.ts";
 import { STREAM_PENDING_COMMANDS } from "./stream_pending.ts";
-import { STREAM_READING_COMMANDS } from "./stream_reading.ts";
+import { STREAM_READING_COMMANDS } from "./xread.ts";
 import { STREAM_COMMANDS } from "./streams.ts";
 
 export const STRUCTURE_COMMANDS: readonly Command[] = [

@@ -1,12 +1,12 @@
 // Parsing and formatting of sorted-set scores, score ranges and lexicographic ranges.
 
 import { NOT_FLOAT } from "../../errors.ts";
-import { DoubleReply } from "../../protocol/reply.ts";
-import type { Scored } from "../../structures/sorted_set.ts";
-import type { StructureKinds } from "../../structures/structure.ts";
+import { DoubleReply } from "../../../redis_data/resp/reply.ts";
+import type { Scored } from "../../../redis_data/sorted_set.ts";
+import type { StructureKinds } from "../../../redis_data/codec.ts";
 import { withoutHexadecimal } from "../arguments.ts";
-import { CommandError } from "../../command_error.ts";
-import { Cost, spend } from "../../budget.ts";
+import { CommandError } from "../../../redis_data/command_error.ts";
+import { Cost, spend } from "../../../redis_data/budget.ts";
 
 const NUMBER = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 const INFINITY = /^([+-]?)inf(?:inity)?$/i;

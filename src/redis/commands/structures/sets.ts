@@ -2,12 +2,12 @@
 
 import type { Key } from "../../../store/types.ts";
 import { syntaxError } from "../../errors.ts";
-import { type Reply, SetReply } from "../../protocol/reply.ts";
-import type { Structures } from "../../structures/structures.ts";
-import type { StructureKinds } from "../../structures/structure.ts";
+import { type Reply, SetReply } from "../../../redis_data/resp/reply.ts";
+import type { Structures } from "../../structures/accessor.ts";
+import type { StructureKinds } from "../../../redis_data/codec.ts";
 import { integerFrom } from "../arguments.ts";
 import type { Call, Command, Edit } from "../command.ts";
-import { CommandError } from "../../command_error.ts";
+import { CommandError } from "../../../redis_data/command_error.ts";
 import {
   ALL_KEYS,
   changing,
@@ -21,8 +21,8 @@ import {
   sampling,
   scanning,
   TWO_KEYS,
-} from "./define.ts";
-import { Cost, hashCost, spend } from "../../budget.ts";
+} from "./command_builders.ts";
+import { Cost, hashCost, spend } from "../../../redis_data/budget.ts";
 
 type Members = StructureKinds["set"];
 

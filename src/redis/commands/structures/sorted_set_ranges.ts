@@ -2,13 +2,13 @@
 // lexicographic order.
 
 import { syntaxError } from "../../errors.ts";
-import type { Reply } from "../../protocol/reply.ts";
-import { type Scored, SortedSet } from "../../structures/sorted_set.ts";
-import type { StructureKinds } from "../../structures/structure.ts";
+import type { Reply } from "../../../redis_data/resp/reply.ts";
+import { type Scored, SortedSet } from "../../../redis_data/sorted_set.ts";
+import type { StructureKinds } from "../../../redis_data/codec.ts";
 import { integerOf } from "../arguments.ts";
 import type { Call, Command, Edit } from "../command.ts";
-import { CommandError } from "../../command_error.ts";
-import { changing, family, looking, ONE_KEY, placesOf, TWO_KEYS } from "./define.ts";
+import { CommandError } from "../../../redis_data/command_error.ts";
+import { changing, family, looking, ONE_KEY, placesOf, TWO_KEYS } from "./command_builders.ts";
 import { type Range, scoreRange, textRange } from "./scores.ts";
 import { scoredReply } from "./sorted_sets.ts";
 

@@ -1,15 +1,15 @@
 // Basic sorted-set commands (ZADD, ZSCORE, ZRANK, ZPOPMIN and others). Range commands are in
-// `sorted_set_ranges.ts`; union, intersection and difference are in `sorted_set_combinations.ts`.
+// `sorted_set_ranges.ts`; union, intersection and difference are in `sorted_set_algebra.ts`.
 
 import type { Key } from "../../../store/types.ts";
 import { syntaxError, wrongArguments } from "../../errors.ts";
-import { NO_LIST, PairsReply, type Reply } from "../../protocol/reply.ts";
-import type { Structures } from "../../structures/structures.ts";
-import type { Scored } from "../../structures/sorted_set.ts";
-import type { StructureKinds } from "../../structures/structure.ts";
+import { NO_LIST, PairsReply, type Reply } from "../../../redis_data/resp/reply.ts";
+import type { Structures } from "../../structures/accessor.ts";
+import type { Scored } from "../../../redis_data/sorted_set.ts";
+import type { StructureKinds } from "../../../redis_data/codec.ts";
 import { integerFrom } from "../arguments.ts";
 import type { Call, Command, Edit } from "../command.ts";
-import { CommandError } from "../../command_error.ts";
+import { CommandError } from "../../../redis_data/command_error.ts";
 import {
   changing,
   countedKeys,
@@ -22,7 +22,7 @@ import {
   ONE_KEY,
   sampling,
   scanning,
-} from "./define.ts";
+} from "./command_builders.ts";
 import { scoreOf, scoreReply, scoreText } from "./scores.ts";
 
 /** Builds the WITHSCORES form of a reply. */

@@ -3,17 +3,17 @@
 
 import { compareKeys } from "../../../store/mod.ts";
 import type { Key } from "../../../store/types.ts";
-import { checkKeys } from "../../admission.ts";
-import { prefixOfDatabase } from "../../databases.ts";
+import { checkKeys } from "../../authorization.ts";
+import { prefixOfDatabase } from "../../../redis_data/databases.ts";
 import { syntaxError, WRONG_TYPE } from "../../errors.ts";
-import type { Reply } from "../../protocol/reply.ts";
-import type { Structures } from "../../structures/structures.ts";
+import type { Reply } from "../../../redis_data/resp/reply.ts";
+import type { Structures } from "../../structures/accessor.ts";
 import { integerOf } from "../arguments.ts";
 import type { Call, Command, Edit } from "../command.ts";
-import { CommandError } from "../../command_error.ts";
-import { ONE_KEY } from "./define.ts";
+import { CommandError } from "../../../redis_data/command_error.ts";
+import { ONE_KEY } from "./command_builders.ts";
 import { numberOf } from "./scores.ts";
-import { Cost, hashCost, spend } from "../../budget.ts";
+import { Cost, hashCost, spend } from "../../../redis_data/budget.ts";
 
 /** A parsed BY or GET pattern, which maps each member to a string key or to a hash field. */
 interface KeyPattern {

@@ -2,10 +2,10 @@
 // lookup.
 
 import type { Key } from "../../../store/types.ts";
-import type { Reply } from "../../protocol/reply.ts";
-import type { Structures } from "../../structures/structures.ts";
-import type { Entry, Stream } from "../../structures/stream.ts";
-import type { ConsumerGroup } from "../../structures/stream_group.ts";
+import type { Reply } from "../../../redis_data/resp/reply.ts";
+import type { Structures } from "../../structures/accessor.ts";
+import type { Entry, Stream } from "../../../redis_data/stream.ts";
+import type { ConsumerGroup } from "../../../redis_data/stream_group.ts";
 import {
   GREATEST_ID,
   GREATEST_SEQUENCE,
@@ -14,10 +14,10 @@ import {
   type StreamId,
   streamIdOf,
   ZERO_ID,
-} from "../../structures/stream_id.ts";
+} from "../../../redis_data/stream_id.ts";
 import type { Call, Edit } from "../command.ts";
-import { CommandError } from "../../command_error.ts";
-import { Cost, spend } from "../../budget.ts";
+import { CommandError } from "../../../redis_data/command_error.ts";
+import { Cost, spend } from "../../../redis_data/budget.ts";
 
 /** Parses a stream ID; `sequence` is the default sequence number. Throws `CommandError`. */
 export function idOf(text: string, sequence?: string): StreamId {

@@ -1,14 +1,14 @@
 // XGROUP, which manages the consumer groups of a stream, and XACK.
 
-import { OK } from "../../protocol/reply.ts";
-import type { Structures } from "../../structures/structures.ts";
-import { Stream } from "../../structures/stream.ts";
-import { ConsumerGroup } from "../../structures/stream_group.ts";
-import { type StreamId, ZERO_ID } from "../../structures/stream_id.ts";
+import { OK } from "../../../redis_data/resp/reply.ts";
+import type { Structures } from "../../structures/accessor.ts";
+import { Stream } from "../../../redis_data/stream.ts";
+import { ConsumerGroup } from "../../../redis_data/stream_group.ts";
+import { type StreamId, ZERO_ID } from "../../../redis_data/stream_id.ts";
 import { integerOf } from "../arguments.ts";
 import type { Call, Command, Edit } from "../command.ts";
-import { CommandError } from "../../command_error.ts";
-import { family, ONE_KEY } from "./define.ts";
+import { CommandError } from "../../../redis_data/command_error.ts";
+import { family, ONE_KEY } from "./command_builders.ts";
 import {
   type Change,
   changingStream,

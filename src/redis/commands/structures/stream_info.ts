@@ -1,13 +1,13 @@
 // XINFO subcommands, which describe a stream, its consumer groups and their consumers.
 
-import { MapReply, type Reply } from "../../protocol/reply.ts";
-import type { Stream } from "../../structures/stream.ts";
-import type { ConsumerGroup } from "../../structures/stream_group.ts";
-import { ZERO_ID } from "../../structures/stream_id.ts";
+import { MapReply, type Reply } from "../../../redis_data/resp/reply.ts";
+import type { Stream } from "../../../redis_data/stream.ts";
+import type { ConsumerGroup } from "../../../redis_data/stream_group.ts";
+import { ZERO_ID } from "../../../redis_data/stream_id.ts";
 import { integerOf } from "../arguments.ts";
 import type { Call, Command, Edit } from "../command.ts";
-import { CommandError } from "../../command_error.ts";
-import { family, looking, ONE_KEY } from "./define.ts";
+import { CommandError } from "../../../redis_data/command_error.ts";
+import { family, looking, ONE_KEY } from "./command_builders.ts";
 import { entryReply, subcommandError } from "./stream_arguments.ts";
 
 type Pairs = readonly (readonly [string, Reply])[];

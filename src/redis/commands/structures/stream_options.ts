@@ -1,11 +1,11 @@
 // Option parser for XADD and XTRIM: the trimming strategy and the ID of a new entry.
 
 import { syntaxError } from "../../errors.ts";
-import type { Stream, Trimming } from "../../structures/stream.ts";
-import { compareIds, millisecondsOf, type StreamId } from "../../structures/stream_id.ts";
+import type { Stream, Trimming } from "../../../redis_data/stream.ts";
+import { compareIds, millisecondsOf, type StreamId } from "../../../redis_data/stream_id.ts";
 import { integerOf } from "../arguments.ts";
 import type { Call } from "../command.ts";
-import { CommandError } from "../../command_error.ts";
+import { CommandError } from "../../../redis_data/command_error.ts";
 import { idOf } from "./stream_arguments.ts";
 
 /**

@@ -2,20 +2,20 @@
 // consumer but not acknowledged.
 
 import { syntaxError } from "../../errors.ts";
-import { NO_LIST, type Reply } from "../../protocol/reply.ts";
-import type { Stream } from "../../structures/stream.ts";
-import type { ConsumerGroup, Pending } from "../../structures/stream_group.ts";
+import { NO_LIST, type Reply } from "../../../redis_data/resp/reply.ts";
+import type { Stream } from "../../../redis_data/stream.ts";
+import type { ConsumerGroup, Pending } from "../../../redis_data/stream_group.ts";
 import {
   compareIds,
   countBefore,
   type StreamId,
   streamIdOf,
   ZERO_ID,
-} from "../../structures/stream_id.ts";
+} from "../../../redis_data/stream_id.ts";
 import { INT64_MAX, integerFrom, integerOf } from "../arguments.ts";
 import type { Call, Command, Edit } from "../command.ts";
-import { CommandError } from "../../command_error.ts";
-import { family, ONE_KEY } from "./define.ts";
+import { CommandError } from "../../../redis_data/command_error.ts";
+import { family, ONE_KEY } from "./command_builders.ts";
 import { entryReply, groupIn, idOf, rangeEnd, rangeStart } from "./stream_arguments.ts";
 import { REDIS_DELIVERIES_MAX } from "../../../base/limits.ts";
 

@@ -1,14 +1,14 @@
 // Basic stream commands: XADD, XLEN, XRANGE, XREVRANGE, XDEL, XTRIM and XSETID. XREAD is in
-// `stream_reading.ts`; consumer groups are in `stream_groups.ts` and `stream_pending.ts`.
+// `xread.ts`; consumer groups are in `stream_groups.ts` and `stream_pending.ts`.
 
 import { syntaxError, wrongArguments } from "../../errors.ts";
-import { NO_LIST, OK } from "../../protocol/reply.ts";
-import { Stream } from "../../structures/stream.ts";
-import { compareIds, GREATEST_ID, type StreamId, ZERO_ID } from "../../structures/stream_id.ts";
+import { NO_LIST, OK } from "../../../redis_data/resp/reply.ts";
+import { Stream } from "../../../redis_data/stream.ts";
+import { compareIds, GREATEST_ID, type StreamId, ZERO_ID } from "../../../redis_data/stream_id.ts";
 import { integerOf } from "../arguments.ts";
 import type { Call, Command, Edit } from "../command.ts";
-import { CommandError } from "../../command_error.ts";
-import { family, looking, ONE_KEY } from "./define.ts";
+import { CommandError } from "../../../redis_data/command_error.ts";
+import { family, looking, ONE_KEY } from "./command_builders.ts";
 import { changingStream, entryReply, idOf, rangeEnd, rangeStart } from "./stream_arguments.ts";
 import { nextId, optionsOf } from "./stream_options.ts";
 

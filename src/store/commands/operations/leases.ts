@@ -6,7 +6,7 @@ import { Level } from "../../../base/levels.ts";
 import { readKey, writeKey } from "../../entries/fields.ts";
 import type { DropOperation, GrantOperation, RenewOperation } from "../../types.ts";
 import type { OperationRow } from "../operation.ts";
-import { failed } from "../work.ts";
+import { failed } from "../txn_context.ts";
 
 const common = {
   level: Level.Leases,

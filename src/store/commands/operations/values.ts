@@ -4,7 +4,7 @@
 import { latin1FromBytes } from "../../../base/bytes.ts";
 import { type BytesWriter, CodecError } from "../../../base/codec.ts";
 import { readContentType, readKey, writeContentType, writeKey } from "../../entries/fields.ts";
-import { pick } from "../../entries/forms.ts";
+import { pick } from "../../entries/codecs.ts";
 import type {
   AppendOperation,
   IncrementOperation,
@@ -31,7 +31,7 @@ import {
   writeInt64,
   writeUint64,
 } from "../operation.ts";
-import { type Answer, failed, type Work } from "../work.ts";
+import { type Answer, failed, type Work } from "../txn_context.ts";
 
 const BEYOND: readonly IncrementOperation["beyond"][] = ["fail", "clamp", "wrap"];
 /** Length of the longest signed 64-bit integer in decimal. */

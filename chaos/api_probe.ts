@@ -1,0 +1,291 @@
+// Probes a system's HTTP API before the workload starts, so that a bug in an adapter is not
+// reported as a consistency violation. Only the format of responses is checked here. Stale or lost
+// values are left to the checker.
+
+import type { Json } from "../checker/mod.ts";
+import { type Answer, EXTRAS, fieldsOf, type Probe } from "./capability_probes.ts";
+import type { Feature, Leases, System, SystemNode } from "./types.ts";
+import { sleep } from "./sleep.ts";
+
+/** A response that does not conform to the API. It indicates an adapter bug, not a violation. */
+export class ContractError extends Error {
+  override name = "ContractError";
+
+  constructor(
+    place: string,
+    expected: string,
+    got: string,
+    fault = "the adapter does not conform to the API",
+  ) {
+    super(`${fault}: ${place}: expected ${expected}; got ${got}`);
+  }
+}
+
+/** Optional behaviours that the probe detected. */
+export interface AnswerTraits {
+  /** True if a PUT returns 201 for a new key and 200 for an existing key. */
+  readonly tellsNew: boolean;
+  /**
+   * True if writes are deduplicated by idempotency key. Probed only with conditions or
+   * transactions.
+   */
+  readonly repeats: boolean;
+}
+
+/** Statuses that prove nothing: a follower may always reject, and a starting node may fail. */
+const UNDECIDED: readonly number[] = [421, 429, 500, 502, 503, 504];
+/** Time allowed for at least one node to complete the probe. */
+const SERVE_TIMEOUT_MS = 15_000;
+const ASK_TIMEOUT_MS = 5000;
+const PAUSE_MS = 100;
+/** Maximum length of a response body quoted in an error. */
+const TEXT_CHARACTERS_MAX = 160;
+const KEY_PREFIX = "contract";
+/** TTL parameters for a system that declares none. */
+const LEASES: Leases = { ttlMs: [300], lateMs: 1200 };
+
+function shown({ status, text }: Answer): string {
+  const line = text.trim().replaceAll(/\s+/g, " ");
+  const body = line.length > TEXT_CHARACTERS_MAX ? `${line.slice(0, TEXT_CHARACTERS_MAX)}…` : line;
+  return `${status} ${body === "" ? "without a body" : body}`;
+}
+
+class Undecided extends Error {}
+
+/** Probes one node. */
+class Examination {
+  readonly #node: SystemNode;
+  readonly #key: string;
+
+  constructor(node: SystemNode, key: string) {
+    this.#node = node;
+    this.#key = key;
+  }
+
+  /**
+   * Sends a request. Throws `Undecided` on no response or an `UNDECIDED` status; both are legal.
+   */
+  async #ask(
+    method: string,
+    path: string,
+    body?: Json,
+    headers: Record<string, string> = {},
+  ): Promise<Answer> {
+    let answer: Answer;
+    try {
+      const response = await fetch(`http://${this.#node.http}${path}`, {
+        method,
+        headers: {
+          ...(body === undefined ? {} : { "Content-Type": "application/json" }),
+          ...headers,
+        },
+        ...(body === undefined ? {} : { body: JSON.stringify(body) }),
+        signal: AbortSignal.timeout(ASK_TIMEOUT_MS),
+      });
+      const text = await response.text();
+      answer = { status: response.status, text, json: parsed(text) };
+    } catch (cause) {
+      const text = cause instanceof Error ? cause.message : String(cause);
+      throw new Undecided(`${method} ${path} got no response (${text})`);
+    }
+    if (UNDECIDED.includes(answer.status)) {
+      throw new Undecided(`${method} ${path} returned ${shown(answer)}`);
+    }
+    return answer;
+  }
+
+  #fault(request: string, expected: string, answer: Answer): ContractError {
+    return new ContractError(`${this.#node.name}, ${request}`, expected, shown(answer));
+  }
+
+  /** Probes an optional feature, using a separate key. */
+  async #extra(feature: Feature, leases: Leases): Promise<void> {
+    const probe: Probe = {
+      key: `${this.#key}-${feature}`,
+      ttlMs: leases.ttlMs[0]!,
+      lateMs: leases.lateMs,
+      ask: (...request) => this.#ask(...request),
+      open: (path) => this.#open(path),
+      fault: (...said) => this.#fault(...said),
+    };
+    await EXTRAS[feature]?.(probe);
+  }
+
+  async #open(path: string): Promise<Answer> {
+    try {
+      const response = await fetch(`http://${this.#node.http}${path}`, {
+        signal: AbortSignal.timeout(ASK_TIMEOUT_MS),
+      });
+      await response.body?.cancel();
+      const text = response.headers.get("Content-Type") ?? "";
+      return { status: response.status, text, json: undefined };
+    } catch (cause) {
+      throw new Undecided(`GET ${path} got no response (${cause})`);
+    }
+  }
+
+  async #repeats(leases: Leases): Promise<boolean> {
+    try {
+      await this.#extra("idempotency", leases);
+      return true;
+    } catch (cause) {
+      if (cause instanceof ContractError) return false;
+      throw cause;
+    }
+  }
+
+  async run(needs: ReadonlySet<Feature>, leases: Leases): Promise<AnswerTraits> {
+    const path = `/key/${encodeURIComponent(this.#key)}`;
+    const absent = await this.#ask("GET", path);
+    if (absent.status !== 404) {
+      throw this.#fault(`GET ${path}`, "404, because the key was never written", absent);
+    }
+    const first = await this.#put(path, 1);
+    await this.#read(path, 1, needs.has("conditions"));
+    const second = await this.#put(path, 2);
+    const tellsNew = first.status === 201 && second.status !== 201;
+    if (needs.has("conditions")) {
+      if (!tellsNew) {
+        throw this.#fault(
+          `PUT ${path} again`,
+          "201 for the first PUT and 200 for the second",
+          second,
+        );
+      }
+      await this.#conditions(path, second);
+    }
+    if (needs.has("txn")) await this.#transaction();
+    if (needs.has("conditions") || needs.has("txn")) await this.#remove(path);
+    for (const need of needs) await this.#extra(need, leases);
+    const hasConditions = needs.has("conditions") || needs.has("txn");
+    return { tellsNew, repeats: hasConditions && await this.#repeats(leases) };
+  }
+
+  async #put(path: string, value: number): Promise<Answer> {
+    const answer = await this.#ask("PUT", path, value);
+    if (answer.status >= 200 && answer.status < 300) return answer;
+    throw this.#fault(`PUT ${path} with the body ${value}`, "200 or 201", answer);
+  }
+
+  async #read(path: string, value: number, isDated: boolean): Promise<void> {
+    const answer = await this.#ask("GET", path);
+    // A stale read or a lost write is the checker's concern.
+    if (answer.status === 404) return;
+    const fields = fieldsOf(answer.json);
+    const date = isDated ? ', "revision": a number' : "";
+    const expected = `200 and a JSON object with "value": ${value}${date}, after a PUT of ${value}`;
+    if (answer.status !== 200 || fields.value !== value) {
+      throw this.#fault(`GET ${path}`, expected, answer);
+    }
+    if (isDated && typeof fields.revision !== "number") {
+      throw this.#fault(`GET ${path}`, expected, answer);
+    }
+  }
+
+  async #conditions(path: string, put: Answer): Promise<void> {
+    const { revision } = fieldsOf(put.json);
+    if (typeof revision !== "number") {
+      throw this.#fault(`PUT ${path}`, 'a JSON object with "revision": a number', put);
+    }
+    for (
+      const headers of [{ "If-Match": `"${revision + 1_000_000}"` }, { "If-None-Match": "*" }]
+    ) {
+      const answer = await this.#ask("PUT", path, 3, headers as unknown as Record<string, string>);
+      if (answer.status === 412) continue;
+      const [[name, text]] = Object.entries(headers) as [[string, string]];
+      throw this.#fault(
+        `PUT ${path} with ${name}: ${text}`,
+        "412, because the precondition is false",
+        answer,
+      );
+    }
+  }
+
+  async #transaction(): Promise<void> {
+    const key = `${this.#key}{t}`;
+    const then: Json = [{ op: "put", key, json: 1 }, { op: "get", key }];
+    const document = { then };
+    const answer = await this.#ask("POST", "/txn", document);
+    const { succeeded, results } = fieldsOf(answer.json);
+    const [put, get] = Array.isArray(results) ? results.map(fieldsOf) : [];
+    const isRight = answer.status === 200 && succeeded === true &&
+      typeof put?.created === "boolean" && typeof get?.revision === "number" &&
+      fieldsOf(get.record).value === 1;
+    if (isRight) return;
+    throw this.#fault(
+      `POST /txn with ${JSON.stringify(document)}`,
+      '200 {"succeeded": true, "results": [{"created": true}, {"revision": …, "record": {"value": 1}}]}',
+      answer,
+    );
+  }
+
+  async #remove(path: string): Promise<void> {
+    for (const [status, what] of [[200, "the key exists"], [404, "the key was deleted"]] as const) {
+      const answer = await this.#ask("DELETE", path);
+      if (answer.status !== status) {
+        throw this.#fault(`DELETE ${path}`, `${status}, because ${what}`, answer);
+      }
+    }
+  }
+}
+
+function parsed(text: string): Json | undefined {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Probes every node for the features in `needs`. Unavailable nodes are skipped, provided that at
+ * least one node completes the probe.
+ *
+ * @throws ContractError if a response does not conform to the API, Error if no node is available
+ */
+export async function examine(
+  system: System,
+  needs: readonly Feature[],
+  runId: string,
+): Promise<AnswerTraits> {
+  const wanted = new Set(needs);
+  const deadlineMs = performance.now() + SERVE_TIMEOUT_MS;
+  for (let round = 0;; round++) {
+    let last = "";
+    const traits: AnswerTraits[] = [];
+    for (const node of system.nodes) {
+      try {
+        const key = `${KEY_PREFIX}-${runId}-${round}-${node.name}`;
+        traits.push(await new Examination(node, key).run(wanted, system.leases ?? LEASES));
+      } catch (cause) {
+        if (!(cause instanceof Undecided)) throw cause;
+        last = `${node.name}, ${cause.message}`;
+      }
+    }
+    if (traits.length > 0) {
+      return {
+        tellsNew: traits.every(({ tellsNew }) => tellsNew),
+        repeats: traits.every(({ repeats }) => repeats),
+      };
+    }
+    if (performance.now() > deadlineMs) throw new Error(`no node is serving requests: ${last}`);
+    await sleep(PAUSE_MS);
+  }
+}
+
+/** Optional features beyond plain reads and writes. */
+const OFFERS = ["conditions", "txn", ...Object.keys(EXTRAS)] as readonly Feature[];
+
+/** Detects the features that the system supports by probing for each. */
+export async function offersOf(system: System, runId: string): Promise<readonly Feature[]> {
+  const found = await Promise.all(OFFERS.map(async (feature) => {
+    try {
+      await examine(system, [feature], `${runId}-${feature}`);
+      return [feature];
+    } catch (cause) {
+      if (cause instanceof ContractError) return [];
+      throw cause;
+    }
+  }));
+  return ["kv", ...found.flat()];
+}

@@ -1,0 +1,118 @@
+// Probes for optional features of a store: idempotency keys, increments, TTLs, scans, watches and
+// locks. As in `api_probe.ts`, only the format of responses is checked.
+
+import type { Json } from "../checker/mod.ts";
+import type { Feature } from "./types.ts";
+import { sleep } from "./sleep.ts";
+
+export interface Answer {
+  readonly status: number;
+  readonly text: string;
+  /** Parsed body, or undefined if the body is not JSON. */
+  readonly json: Json | undefined;
+}
+
+/** Context for probing one node, on a key that no workload uses. */
+export interface Probe {
+  /** A key that has never been written. */
+  readonly key: string;
+  /** TTL to request. The key may outlive it by up to `lateMs`. */
+  readonly ttlMs: number;
+  readonly lateMs: number;
+  ask(
+    method: string,
+    path: string,
+    body?: Json,
+    headers?: Readonly<Record<string, string>>,
+  ): Promise<Answer>;
+  /** Opens a streaming response and returns its status, with the content type in `text`. */
+  open(path: string): Promise<Answer>;
+  fault(request: string, expected: string, answer: Answer): Error;
+}
+
+const PAUSE_MS = 100;
+
+export function fieldsOf(json: Json | undefined): Readonly<Record<string, Json>> {
+  return typeof json === "object" && json !== null && !Array.isArray(json)
+    ? json as Readonly<Record<string, Json>>
+    : {};
+}
+
+/** Checks that a retried write returns its original response and is not applied again. */
+async function repeats({ key, ask, fault }: Probe): Promise<void> {
+  const path = `/key/${key}`;
+  const create = (id: string) =>
+    ask("PUT", path, 1, { "If-None-Match": "*", "Idempotency-Key": `${key}-${id}` });
+  for (const [id, status] of [["a", 201], ["a", 201], ["b", 412]] as const) {
+    const answer = await create(id);
+    if (answer.status === status) continue;
+    throw fault(
+      `PUT ${path} with If-None-Match: * and Idempotency-Key: ${id}, sent as a, a, b`,
+      "201, the same 201, and 412",
+      answer,
+    );
+  }
+}
+
+async function adds({ key, ask, fault }: Probe): Promise<void> {
+  const path = `/key/${key}`;
+  const added = await ask("POST", `${path}/increment`, { by: 2 });
+  if (added.status !== 200) throw fault(`POST ${path}/increment with {"by": 2}`, "200", added);
+  const read = await ask("GET", path);
+  if (read.status === 404 || Number(fieldsOf(read.json).value) === 2) return;
+  throw fault(`GET ${path} after an increment by 2`, '200 {"value": 2}', read);
+}
+
+async function expires({ key, ttlMs, lateMs, ask, fault }: Probe): Promise<void> {
+  const path = `/key/${key}`;
+  const query = `?ttl=${ttlMs / 1000}`;
+  const put = await ask("PUT", path + query, 1);
+  if (put.status >= 300) throw fault(`PUT ${path}${query}`, "200 or 201", put);
+  const endMs = performance.now() + ttlMs + lateMs;
+  for (;; await sleep(PAUSE_MS)) {
+    const read = await ask("GET", path);
+    if (read.status === 404) return;
+    if (performance.now() > endMs) throw fault(`GET ${path} after its TTL`, "404", read);
+  }
+}
+
+async function scans({ key, ask, fault }: Probe): Promise<void> {
+  await ask("PUT", `/key/${key}`, 1);
+  const path = `/keys?prefix=${key}&limit=2`;
+  const answer = await ask("GET", path);
+  const { keys, cursor } = fieldsOf(answer.json);
+  const isPage = answer.status === 200 && Array.isArray(keys) && cursor !== undefined &&
+    keys.every((one) => typeof fieldsOf(one).key === "string" && "value" in fieldsOf(one));
+  if (isPage) return;
+  const expected = '200 {"keys": [{"key": …, "value": …, "revision": …}], "cursor": null}';
+  throw fault(`GET ${path}`, expected, answer);
+}
+
+async function tells({ key, open, fault }: Probe): Promise<void> {
+  const path = `/watch?prefix=${key}`;
+  const answer = await open(path);
+  if (answer.status === 200 && answer.text.startsWith("text/event-stream")) return;
+  throw fault(`GET ${path}`, "200 and server-sent events", answer);
+}
+
+async function locks({ key, ask, fault }: Probe): Promise<void> {
+  const wish = { name: key, ttl: 1, wait: 0 };
+  const taken = await ask("POST", "/lock", wish);
+  const { token, guard } = fieldsOf(taken.json);
+  if (taken.status !== 200 || typeof token !== "number" || guard === undefined) {
+    const expected = '200 {"token": a number, "guard": a condition for POST /txn}';
+    throw fault(`POST /lock with ${JSON.stringify(wish)}`, expected, taken);
+  }
+  const released = await ask("POST", "/lock/release", { name: key, token });
+  if (released.status !== 200) throw fault("POST /lock/release", "200", released);
+}
+
+/** The probe for each feature. A probe rejects with `Probe.fault` if the node lacks the feature. */
+export const EXTRAS: Readonly<Partial<Record<Feature, (probe: Probe) => Promise<void>>>> = {
+  idempotency: repeats,
+  sums: adds,
+  ttl: expires,
+  scan: scans,
+  watch: tells,
+  locks,
+};

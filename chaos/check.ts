@@ -1,0 +1,175 @@
+// Checks a recorded history with the linearizability checker and with the workload's own checks.
+// Independent of the system under test and of the nemeses.
+
+import {
+  type AnyModel,
+  type AnyNondeterministicModel,
+  check,
+  checkApplied,
+  type Operation,
+  type Verdict,
+} from "../checker/mod.ts";
+import { JudgeThread } from "./check_thread.ts";
+import { operationsOf } from "./operations.ts";
+import { sleep, until } from "../scripts/support/wait.ts";
+import type { Conclusion, Evidence, Flaw, WorkloadRun } from "./workloads/types.ts";
+
+export interface HistoryToCheck {
+  readonly operations: readonly Operation[];
+  /**
+   * If true, ordering the operations by applied index must give a valid linearization (invariant:
+   * applied-index-order).
+   */
+  readonly promisesApplied: boolean;
+  /** Checker timeout. Default: 30 s. */
+  readonly timeoutMs?: number;
+}
+
+/** The checker's verdict, or the reason why there is none. */
+export interface Finding {
+  readonly verdict?: Verdict;
+  readonly problem?: string;
+}
+
+export interface Judgement {
+  readonly verdict: Verdict | undefined;
+  readonly flaws: readonly Flaw[];
+  /** Operations that were passed to the checker. */
+  readonly operations: readonly Operation[];
+  /** Model that the checker used. Absent if the workload has only its own checks. */
+  readonly model?: AnyModel | AnyNondeterministicModel;
+  readonly conclusion?: Conclusion;
+  /** Property that the workload's own checks establish even if the checker times out. */
+  readonly holds?: string;
+  /** Reason why there is no verdict. */
+  readonly problem?: string;
+}
+
+/** Returns whether the checker or the workload found a violation. */
+export function isViolation({ verdict, flaws }: Judgement): boolean {
+  return verdict?.verdict === "illegal" || flaws.length > 0;
+}
+
+const CHECK_TIMEOUT_MS = 30_000;
+/** Time that the checker may continue after a stop request. */
+const GRACE_MS = 5000;
+
+function textOf(cause: unknown): string {
+  return cause instanceof Error ? cause.message : String(cause);
+}
+
+/** Runs the checker. An exception is returned as `problem`, never as a verdict. */
+export function checkHistory(
+  { operations, promisesApplied, timeoutMs = CHECK_TIMEOUT_MS }: HistoryToCheck,
+  model: AnyModel | AnyNondeterministicModel,
+): Finding {
+  try {
+    const limits = { timeoutMs };
+    return {
+      verdict: promisesApplied
+        ? checkApplied(operations, model, limits)
+        : check(operations, model, limits),
+    };
+  } catch (cause) {
+    return { problem: `the checker failed: ${textOf(cause)}` };
+  }
+}
+
+/**
+ * Runs the checker in a worker, so that the main thread can still handle signals. Gives up
+ * `GRACE_MS` after `stopped` returns true.
+ */
+async function checkInThread(
+  history: HistoryToCheck,
+  workload: string,
+  stopped: () => boolean,
+): Promise<Finding> {
+  const thread = new JudgeThread();
+  let over = false;
+  const cutShort = async (): Promise<Finding> => {
+    await until("", Infinity, () => over || stopped());
+    const endMs = performance.now() + GRACE_MS;
+    while (!over && performance.now() < endMs) await sleep(50);
+    return { problem: "the run was interrupted while the checker was running" };
+  };
+  try {
+    return await Promise.race([thread.ask({ workload, history }), cutShort()]);
+  } finally {
+    over = true;
+    thread.close();
+  }
+}
+
+/**
+ * Runs the workload's own checks and then, if the workload has a model, the checker.
+ *
+ * @param checker runs {@linkcode checkHistory}, either directly or in a worker
+ */
+async function judgeWith(
+  run: WorkloadRun,
+  evidence: Evidence,
+  promisesApplied: boolean,
+  checker: (history: HistoryToCheck) => Finding | Promise<Finding>,
+): Promise<Judgement> {
+  const { model } = run;
+  const operations = (run.operations?.(evidence.calls) ?? operationsOf(evidence.calls))
+    .sort((a, b) => a.call - b.call);
+  let flaws: readonly Flaw[] = [];
+  const none = (problem: string): Judgement => ({
+    verdict: undefined,
+    flaws,
+    operations,
+    ...(model === undefined ? {} : { model }),
+    problem,
+  });
+  let conclusion: Conclusion | undefined;
+  try {
+    conclusion = operations.length > 0 ? run.conclude?.(evidence) : undefined;
+    flaws = [...run.flaws?.(evidence) ?? [], ...conclusion?.flaws ?? []];
+  } catch (cause) {
+    return none(`the workload's checker failed: ${textOf(cause)}`);
+  }
+  if (operations.length === 0) return none("no operations were recorded");
+  if (model === undefined) {
+    return { verdict: undefined, flaws, operations, ...(conclusion && { conclusion }) };
+  }
+  const beside = run.decidedBeside;
+  const { verdict, problem } = await checker({
+    operations,
+    promisesApplied,
+    ...(beside === undefined ? {} : { timeoutMs: beside.timeoutMs }),
+  });
+  return verdict === undefined
+    ? none(problem ?? "the checker returned no verdict")
+    : { verdict, flaws, operations, model, ...(beside && { holds: beside.holds }) };
+}
+
+/** Checks a run on the calling thread. */
+export function judge(
+  run: WorkloadRun,
+  evidence: Evidence,
+  promisesApplied: boolean,
+): Promise<Judgement> {
+  return judgeWith(
+    run,
+    evidence,
+    promisesApplied,
+    (history) => checkHistory(history, run.model!),
+  );
+}
+
+/** Checks a run, with the linearizability checker in a worker. */
+export function judgeInThread(
+  run: WorkloadRun,
+  evidence: Evidence,
+  promisesApplied: boolean,
+  workload: string,
+  stopped: () => boolean,
+): Promise<Judgement> {
+  return judgeWith(
+    run,
+    evidence,
+    promisesApplied,
+    (history) => checkInThread(history, workload, stopped),
+  );
+}

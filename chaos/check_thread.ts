@@ -1,0 +1,39 @@
+// Client for the checker's worker thread, which keeps the runner responsive during a check.
+
+import type { Finding, HistoryToCheck } from "./check.ts";
+import type { Evidence } from "./workloads/types.ts";
+
+/** The partial history of a run in progress, for online checking. */
+export interface Glimpse {
+  readonly evidence: Evidence;
+  readonly keys: number;
+  readonly promisesApplied: boolean;
+}
+
+export type JudgeRequest =
+  & { readonly workload: string }
+  & ({ readonly history: HistoryToCheck } | { readonly glimpse: Glimpse });
+
+/** A `Finding` for a `history` request, or `isViolated` for a `glimpse` request. */
+export type JudgeAnswer = Finding & { readonly isViolated?: boolean };
+
+export class JudgeThread {
+  readonly #worker = new Worker(new URL("./check_worker.ts", import.meta.url), { type: "module" });
+
+  /** Sends a request to the worker. At most one request may be in flight. */
+  ask(request: JudgeRequest): Promise<JudgeAnswer> {
+    return new Promise((resolve) => {
+      this.#worker.onmessage = ({ data }) => resolve(data);
+      this.#worker.onerror = (event) => {
+        event.preventDefault();
+        resolve({ problem: `the checker's worker failed: ${event.message}` });
+      };
+      this.#worker.postMessage(request);
+    });
+  }
+
+  /** Terminates the worker. The promise of a request in flight never settles. */
+  close(): void {
+    this.#worker.terminate();
+  }
+}

@@ -1,0 +1,431 @@
+// Parses the chaos runner's command line into a list of runs. Has no side effects.
+
+import { parseArgs } from "node:util";
+import { type Expectation, EXPECTATIONS } from "./coverage_checks.ts";
+import { oneOf, UsageError, whole } from "./flag_values.ts";
+import {
+  MAELSTROM_FLAGS,
+  MAELSTROM_HELP,
+  type MaelstromFlags,
+  maelstromOptions,
+} from "./maelstrom/flags.ts";
+import { MAELSTROM_PREFIX } from "./maelstrom/system.ts";
+import { MAELSTROM_WORKLOADS } from "./maelstrom/workloads/mod.ts";
+import { MUTANTS } from "./mutants/catalogue.ts";
+import { commandNemesis } from "./nemeses/custom_command.ts";
+import { MAIN_NEMESES, NEMESIS_NAMES } from "./nemeses/mod.ts";
+import { quoted, type RunOptions } from "./options.ts";
+import { FOREIGN } from "./systems/external/mod.ts";
+import { ANNOUNCED, SYSTEM_NAMES, WRONG_SYSTEMS } from "./systems/mod.ts";
+import { COMMAND_PREFIX, programWords } from "./systems/program/command.ts";
+import { CommandLineError } from "./systems/program/shell_split.ts";
+import { abilitiesOf, foreignTraits, TRAITS, type Traits } from "./systems/capabilities.ts";
+import type { Ability } from "./types.ts";
+import { CLIENT_HABITS, type ClientHabit } from "./workloads/clients.ts";
+import { WORKLOADS } from "./workloads/mod.ts";
+import { promiseObstacle } from "./workloads/weak_consistency.ts";
+
+const WORKLOAD_NAMES = WORKLOADS.map(({ name }) => name);
+const MESSAGE_WORKLOAD_NAMES = MAELSTROM_WORKLOADS.map(({ name }) => name);
+/** The combination that exposes split brain, premature acknowledgement and dirty reads fastest. */
+const NEMESIS_DEFAULT = "kill+partition";
+/** A default sequence of short runs, used when the command line names no nemesis. */
+interface Series {
+  readonly nemeses: readonly string[];
+  readonly timeLimit: string;
+}
+/**
+ * Default series for `cmd:` programs. Delays come first because they widen race windows without
+ * blocking clients. Kills come next, while every live node is still reachable.
+ */
+const SERIES: Series = {
+  nemeses: ["slow", "kill", "partition-leader", NEMESIS_DEFAULT, "kill+slow", "pause+partition"],
+  timeLimit: "7s",
+};
+/**
+ * Default series for external systems, and for links that cannot be delayed. It favours isolating
+ * the leader, because failovers typically lose the writes that an isolated leader accepted.
+ */
+const FOREIGN_SERIES: Series = {
+  nemeses: ["partition-leader", NEMESIS_DEFAULT, "partition-leader", "pause+partition"],
+  timeLimit: "10s",
+};
+const TIME_LIMIT = "10s";
+/** Flag value that selects every workload or nemesis, in one run each. */
+const EACH = "each";
+
+export const HELP =
+  `Injects faults into a real cluster and checks the history that its clients recorded.
+
+Usage: deno task chaos [options]
+  --system S         system under test: a built-in name, or your own program as
+                     'cmd:./store --port {port} --peers {peers} --data {data}'
+                     or 'maelstrom:python3 echo.py'                     [pontoon]
+  --ready PATH       HTTP path that returns 2xx when a node is ready    [any response]
+  --leader PATH      HTTP path that reports the leader                  [none]
+  --mutant NAME      inject a bug into a copy of pontoon; list the names with
+                     deno task mutants --list                           [none]
+  --workload A,B     workloads to run, or "${EACH}"
+                           [register; for your own program, those it supports]
+  --consistency C    weaker consistency model to check: sequential,
+                     snapshot-isolation …, or eventual                  [linearizable]
+  --nemesis X,Y+Z    faults to inject, or "none", or "${EACH}"            [${NEMESIS_DEFAULT}]
+                     a comma adds a run; a plus combines nemeses in one run;
+                     your own program and external systems default to a series
+                     of short runs that stops at the first violation
+  --fault 'F: B / E' define a nemesis F: command B injects the fault and E heals
+                     it; {name}, {port}, {data} … refer to the target node
+  --nodes N          number of nodes                                    [3]
+  --concurrency N    number of clients                                  [10]
+  --keys N           number of keys, sets, banks or groups              [5]
+  --rate N           total operations per second; 0 disables clients    [300]
+  --clients HABIT    how clients pick nodes: ${CLIENT_HABITS.join(", ")}  [mixed]
+  --net NET          how link faults are injected: proxy, or netns
+                     (Linux, as root)                                   [proxy]
+  --expect A,B       events that a run must observe: ${EXPECTATIONS.join(", ")}
+  --time-limit 60s   duration of each run                               [${TIME_LIMIT}; ${SERIES.timeLimit} in a series]
+  --runs N           runs per combination of workload and nemesis       [1]
+  --seed N           seed of the first run; later runs increment it     [random]
+  --out DIR          report directory                                   [reports]
+  --junit FILE       write the verdicts as JUnit XML
+  --resume DIR       resume an interrupted campaign
+  --canary S         buggy system that a campaign must catch, or "none" [chosen by seed]
+
+Systems:   ${SYSTEM_NAMES.join(", ")}
+Workloads: ${WORKLOAD_NAMES.join(", ")};
+           for Maelstrom: ${MESSAGE_WORKLOAD_NAMES.join(", ")}
+Nemeses:   ${NEMESIS_NAMES.join(", ")}
+
+${MAELSTROM_HELP}
+
+Multiple runs form a campaign, which has an overview page and starts with a canary.
+Exit codes: 0 all runs passed, 1 violation, 2 unknown, 64 usage error.
+`;
+
+export { UsageError };
+
+/** The parsed command line. */
+export type Command =
+  | { readonly kind: "help" }
+  | { readonly kind: "resume"; readonly dir: string }
+  | {
+    readonly kind: "runs";
+    readonly runs: readonly RunOptions[];
+    readonly out: string;
+    readonly seed: number;
+    readonly canary: string;
+    /** If true, the runs are a default series, which stops at the first violation. */
+    readonly untilFound: boolean;
+    /** If true, no workload was named, and workloads are chosen from the detected features. */
+    readonly byOffers: boolean;
+    /** Path of the JUnit XML report. */
+    readonly junit?: string;
+  };
+
+/** Parses `--rate`. Zero disables the clients, as in Maelstrom's leader election tutorial. */
+function rateOf(text: string): number {
+  if (/^\d*\.?\d+$/.test(text)) return Number(text);
+  throw new UsageError(`--rate must be a non-negative number: got ${text}`);
+}
+
+function duration(text: string): number {
+  const match = /^(\d+(?:\.\d+)?)(ms|s|m|)$/.exec(text);
+  const factor = { ms: 1, s: 1000, m: 60_000, "": 1000 }[match?.[2] ?? ""]!;
+  const durationMs = match === null ? 0 : Number(match[1]) * factor;
+  if (durationMs < 100) {
+    throw new UsageError(
+      `--time-limit must be a duration of at least 100ms, such as 60s or 2m: got ${text}`,
+    );
+  }
+  return durationMs;
+}
+
+function listOf<T extends string>(text: string, flag: string, names: readonly T[]): T[] {
+  if (text === EACH) return [...names];
+  return text.split(",").map((name) => oneOf(name, flag, names));
+}
+
+/** Flag defaults for one client protocol (HTTP or Maelstrom messages). */
+interface Speech {
+  readonly workloads: readonly string[];
+  readonly workload: string;
+  readonly nemesis: string;
+  readonly nodes: string;
+  readonly concurrency: string;
+  readonly rate: string;
+  readonly clients: ClientHabit;
+}
+
+const HTTP: Speech = {
+  workloads: WORKLOAD_NAMES,
+  workload: "register",
+  nemesis: NEMESIS_DEFAULT,
+  nodes: "3",
+  concurrency: "10",
+  rate: "300",
+  clients: "mixed",
+};
+
+const MESSAGES: Speech = {
+  workloads: MESSAGE_WORKLOAD_NAMES,
+  workload: "lin-kv",
+  nemesis: "none",
+  nodes: "5",
+  concurrency: "1n",
+  rate: "100",
+  clients: "stick",
+};
+
+/** Parses a node count, or Maelstrom's list of node names (`n1,n2,n3`). */
+function nodesOf(text: string): number {
+  const names = text.split(",");
+  return names.every((name, i) => name === `n${i + 1}`) ? names.length : whole(text, "nodes");
+}
+
+/** Parses a client count, or a multiple of the node count (`2n`). */
+function concurrencyOf(text: string, nodes: number): number {
+  const times = /^(\d+)n$/.exec(text);
+  return times === null ? whole(text, "concurrency") : whole(times[1]!, "concurrency") * nodes;
+}
+
+function maelstromOf(flags: MaelstromFlags, isMaelstrom: boolean): Pick<RunOptions, "maelstrom"> {
+  if (!isMaelstrom) {
+    const foreign = Object.keys(MAELSTROM_FLAGS)
+      .find((name) => flags[name as keyof MaelstromFlags] !== undefined);
+    if (foreign === undefined) return {};
+    throw new UsageError(`--${foreign} requires a system of the form ${MAELSTROM_PREFIX}COMMAND`);
+  }
+  return { maelstrom: maelstromOptions(flags) };
+}
+
+function traitsOf(system: string): Traits {
+  if (system.startsWith(MAELSTROM_PREFIX)) return TRAITS.maelstrom;
+  if (system.startsWith(COMMAND_PREFIX)) return TRAITS.program;
+  const foreign = FOREIGN.find(({ name }) => name === system);
+  if (foreign !== undefined) return foreignTraits(foreign);
+  return system in TRAITS ? TRAITS[system as keyof typeof TRAITS] : TRAITS.wrong;
+}
+
+/** Validates `--system`, which is a built-in name or a prefixed command line. */
+function systemOf(text: string): string {
+  const prefix = [COMMAND_PREFIX, MAELSTROM_PREFIX].find((one) => text.startsWith(one));
+  if (prefix === undefined) {
+    if (SYSTEM_NAMES.includes(text)) return text;
+    throw new UsageError(
+      `--system must be one of ${SYSTEM_NAMES.join(", ")}, ${COMMAND_PREFIX}COMMAND or ` +
+        `${MAELSTROM_PREFIX}COMMAND: got ${text}`,
+    );
+  }
+  try {
+    programWords(text.slice(prefix.length), prefix === COMMAND_PREFIX);
+    return text;
+  } catch (cause) {
+    if (!(cause instanceof CommandLineError)) throw cause;
+    throw new UsageError(`--system has an invalid command: ${cause.message}`);
+  }
+}
+
+function pathOf(text: string, flag: string, system: string): string {
+  if (!system.startsWith(COMMAND_PREFIX)) {
+    throw new UsageError(`--${flag} requires a system of the form ${COMMAND_PREFIX}COMMAND`);
+  }
+  if (!text.startsWith("/")) {
+    throw new UsageError(`--${flag} must be a path such as /health: got ${text}`);
+  }
+  return text;
+}
+
+/** Validates `--mutant`. Mutants exist only for Pontoon. */
+function mutantOf(text: string, system: string): string {
+  if (system !== "pontoon") {
+    throw new UsageError(`--mutant requires --system pontoon: got ${system}`);
+  }
+  if (!MUTANTS.some(({ name }) => name === text)) {
+    throw new UsageError(`--mutant must be a name from deno task mutants --list: got ${text}`);
+  }
+  return text;
+}
+
+/** Validates `--consistency` against the models that the workload can check. */
+function consistencyOf(
+  text: string | undefined,
+  workload: string,
+): Pick<RunOptions, "consistency"> {
+  if (text === undefined) return {};
+  const obstacle = promiseObstacle(workload, text);
+  if (obstacle === undefined) return { consistency: text };
+  throw new UsageError(
+    `--consistency ${text} cannot be used with the workload ${workload}: ${obstacle}`,
+  );
+}
+
+/** Parses `--workload`. `each` selects every workload that the system supports. */
+function workloadsOf(text: string, { workloads }: Speech, { features }: Traits): readonly string[] {
+  if (text !== EACH || workloads !== WORKLOAD_NAMES) return listOf(text, "workload", workloads);
+  return WORKLOADS.filter(({ needs }) => needs.every((need) => features.includes(need)))
+    .map(({ name }) => name);
+}
+
+/**
+ * Parses `--nemesis` into one list of nemeses per run; `none` is the empty list. `each` gives one
+ * run for every main nemesis that the system supports.
+ */
+function nemesesOf(
+  text: string,
+  abilities: readonly Ability[],
+  own: readonly string[],
+): string[][] {
+  const single = [...own, ...NEMESIS_NAMES.filter((name) => name !== "none")];
+  if (text === EACH) {
+    return MAIN_NEMESES.filter(({ needs }) => needs.every((need) => abilities.includes(need)))
+      .map(({ name }) => [name]);
+  }
+  return text.split(",").map((group) =>
+    group === "none" ? [] : group.split("+").map((name) => oneOf(name, "nemesis", single))
+  );
+}
+
+/** Validates a `--fault` definition and returns its name. */
+function faultNameOf(text: string): string {
+  try {
+    const { name } = commandNemesis(text);
+    if (!NEMESIS_NAMES.includes(name)) return name;
+    throw new CommandLineError(`a nemesis named ${name} already exists`);
+  } catch (cause) {
+    if (!(cause instanceof CommandLineError)) throw cause;
+    throw new UsageError(`Invalid --fault ${text}: ${cause.message}`);
+  }
+}
+
+function parseFlags(args: readonly string[]) {
+  const text = (fallback: string) => ({ type: "string", default: fallback }) as const;
+  try {
+    const { values, positionals } = parseArgs({
+      args: [...args],
+      strict: true,
+      allowPositionals: true,
+      options: {
+        system: { type: "string" },
+        bin: { type: "string" },
+        ready: { type: "string" },
+        leader: { type: "string" },
+        mutant: { type: "string" },
+        workload: { type: "string", short: "w" },
+        consistency: { type: "string" },
+        nemesis: { type: "string" },
+        fault: { type: "string", multiple: true },
+        nodes: { type: "string" },
+        concurrency: { type: "string" },
+        keys: text("5"),
+        "key-count": { type: "string" },
+        rate: { type: "string" },
+        clients: { type: "string" },
+        ...MAELSTROM_FLAGS,
+        net: { type: "string" },
+        expect: text(""),
+        "time-limit": { type: "string" },
+        runs: text("1"),
+        "test-count": { type: "string" },
+        seed: { type: "string" },
+        out: text("reports"),
+        resume: { type: "string" },
+        canary: { type: "string" },
+        junit: { type: "string" },
+        help: { type: "boolean", short: "h" },
+      },
+    });
+    // Text copied from a web page may have a typographic dash in place of a hyphen.
+    const stray = positionals.find((word) => values.bin === undefined || /^[–—]/.test(word));
+    if (stray !== undefined) throw new Error(`Unexpected argument ${stray}`);
+    return { ...values, words: positionals };
+  } catch (cause) {
+    throw new UsageError(cause instanceof Error ? cause.message : String(cause));
+  }
+}
+
+/**
+ * Parses the command line. `drawSeed` supplies the seed if `--seed` is absent.
+ *
+ * @throws UsageError
+ */
+export function parseCommand(args: readonly string[], drawSeed: () => number): Command {
+  // Maelstrom command lines start with `test`. Their positional arguments are passed to the node.
+  const isMaelstroms = args[0] === "test";
+  const flags = parseFlags(isMaelstroms ? args.slice(1) : args);
+  if (flags.help) return { kind: "help" };
+  if (flags.resume !== undefined) return { kind: "resume", dir: flags.resume };
+  const seed = flags.seed === undefined ? drawSeed() : whole(flags.seed, "seed");
+  const system = systemOf(
+    flags.system ??
+      (flags.bin === undefined
+        ? "pontoon"
+        : MAELSTROM_PREFIX + [flags.bin, ...flags.words.map(quoted)].join(" ")),
+  );
+  const speaks = system.startsWith(MAELSTROM_PREFIX) ? MESSAGES : HTTP;
+  const nodes = nodesOf(flags["node-count"] ?? flags.nodes ?? speaks.nodes);
+  const path = (flag: "ready" | "leader") =>
+    flags[flag] === undefined ? {} : { [flag]: pathOf(flags[flag], flag, system) };
+  const net = oneOf(
+    flags.net ?? (ANNOUNCED.has(system) ? "netns" : "proxy"),
+    "net",
+    ["proxy", "netns"] as const,
+  );
+  const traits = traitsOf(system);
+  const abilities = abilitiesOf(traits, net);
+  const hasLinks = nodes > 1 && abilities.includes("links");
+  const isProgram = system.startsWith(COMMAND_PREFIX);
+  const isForeign = isProgram || FOREIGN.some(({ name }) => name === system);
+  const faults = flags.fault ?? [];
+  const faultNames = faults.map(faultNameOf);
+  const wanted = flags.nemesis ?? (faults.length > 0 ? faultNames.join("+") : undefined);
+  const series = wanted !== undefined || !hasLinks || !isForeign
+    ? undefined
+    : isProgram && abilities.includes("slow-links")
+    ? SERIES
+    : FOREIGN_SERIES;
+  const base = {
+    system,
+    ...path("ready"),
+    ...path("leader"),
+    ...(flags.mutant === undefined ? {} : { mutant: mutantOf(flags.mutant, system) }),
+    ...(faults.length > 0 ? { faults } : {}),
+    nodes,
+    concurrency: concurrencyOf(flags.concurrency ?? speaks.concurrency, nodes),
+    keys: whole(flags["key-count"] ?? flags.keys, "keys"),
+    rate: rateOf(flags.rate ?? speaks.rate),
+    clients: oneOf<ClientHabit>(
+      flags.clients ?? (flags.consistency === undefined ? speaks.clients : "stick"),
+      "clients",
+      CLIENT_HABITS,
+    ),
+    net,
+    expect: flags.expect === "" ? [] : listOf<Expectation>(flags.expect, "expect", EXPECTATIONS),
+    timeLimitMs: duration(flags["time-limit"] ?? series?.timeLimit ?? TIME_LIMIT),
+    ...maelstromOf(flags, speaks === MESSAGES),
+  };
+  const runs: RunOptions[] = [];
+  // In Maelstrom, a comma-separated list of nemeses means one run with all of them.
+  const nemesis = (isMaelstroms ? wanted?.replaceAll(/, */g, "+") : wanted) ??
+    (series?.nemeses.join() ?? (speaks === HTTP && !hasLinks ? "kill" : speaks.nemesis));
+  for (const workload of workloadsOf(flags.workload ?? speaks.workload, speaks, traits)) {
+    for (const nemeses of nemesesOf(nemesis, abilities, faultNames)) {
+      for (let i = 0; i < whole(flags["test-count"] ?? flags.runs, "runs"); i++) {
+        const promise = consistencyOf(flags.consistency, workload);
+        runs.push({ ...base, workload, ...promise, nemeses, seed: seed + runs.length });
+      }
+    }
+  }
+  return {
+    kind: "runs",
+    runs,
+    out: flags.out,
+    seed,
+    untilFound: series !== undefined,
+    byOffers: isProgram && flags.consistency === undefined &&
+      (flags.workload === EACH || (series !== undefined && flags.workload === undefined)),
+    ...(flags.junit === undefined ? {} : { junit: flags.junit }),
+    canary: flags.canary === undefined
+      ? WRONG_SYSTEMS[seed % WRONG_SYSTEMS.length]!
+      : oneOf(flags.canary, "canary", [...WRONG_SYSTEMS, "none"]),
+  };
+}

@@ -1,0 +1,118 @@
+// Mutants of the SDK's client-side cache (`kv.copy()`) and of the scans that fill it.
+
+import type { Mutant } from "../types.ts";
+
+const EQUAL = "a cache equals the store at the indexes of its last poll";
+const FRESH = "a cached result is no older than its reported age";
+const theme = "copies-in-memory";
+
+export const COPY_MUTANTS: readonly Mutant[] = [
+  {
+    name: "poll-ends-within-an-entry",
+    breaks: EQUAL,
+    seenIn: "a partly applied transaction in a cache",
+    theme,
+    file: "src/http/watch/watch_poll.ts",
+    target: "if (event.revision > this.#until) break;",
+    replacement: "if (event.revision + Math.min(1, event.subIndex) > this.#until) break;",
+  },
+  {
+    name: "copy-takes-half-an-answer",
+    breaks: EQUAL,
+    seenIn: "a connection that breaks during a poll response",
+    theme,
+    file: "src/client/changes.ts",
+    target: 'if (end?.event !== "end" || end.id === undefined) throw cutShort(end);',
+    replacement: `if (end?.event !== "end" || end.id === undefined) {
+    if (after === undefined) throw cutShort(end);
+    return { events, cursor: after, applied: {} };
+  }`,
+  },
+  {
+    name: "poll-ends-before-what-is-committed",
+    breaks: FRESH,
+    recipe: "deno test -A test/http/watch_poll_test.ts",
+    file: "src/http/watch/watch_route.ts",
+    target: "places.push({ ...start, until: start.appliedIndex });",
+    replacement:
+      "places.push({ ...start, until: Math.max(start.position.revision, start.appliedIndex - 1) });",
+  },
+  {
+    name: "age-by-the-monotonic-clock",
+    breaks: FRESH,
+    seenIn: "a machine that was suspended for an hour",
+    recipe: "deno test -A --filter clock test/client/cache_test.ts",
+    file: "src/client/cache/cache_state.ts",
+    target: "return Math.max(this.#monotonicMs() - monotonicMs, this.#wallMs() - wallMs);",
+    replacement: "return this.#monotonicMs() - monotonicMs + 0 * wallMs;",
+  },
+  {
+    name: "age-from-the-answer-on",
+    breaks: FRESH,
+    seenIn: "responses that were delayed in transit",
+    recipe: "deno test -A --filter age test/client/cache_test.ts",
+    file: "src/client/cache/prefix_cache.ts",
+    target: "contents.known.set(Number(partition), { appliedIndex, since });",
+    replacement:
+      "contents.known.set(Number(partition), { appliedIndex, since: this.#parts.ages.now() });",
+  },
+  {
+    name: "partition-without-leader-called-read",
+    breaks: FRESH,
+    recipe: "deno test -A --filter lacks test/client/cache_test.ts",
+    file: "src/http/watch/watch_poll.ts",
+    target: "positions.filter((_, i) => places[i]!.until !== undefined)",
+    replacement: "positions.filter((_, i) => places[i] !== undefined)",
+  },
+  {
+    name: "copy-lacks-what-its-client-wrote",
+    breaks: "a client reads its own writes",
+    recipe: "deno test -A --filter follows test/client/cache_test.ts",
+    file: "src/client/cache/prefix_cache.ts",
+    target: "if (known.appliedIndex < this.#parts.caller.appliedAt(partition)) return false;",
+    replacement: "",
+  },
+  {
+    name: "copied-keys-outlive-their-end",
+    breaks: "an expired key is absent",
+    seenIn: "a lock that wrongly appears held or free",
+    recipe: "deno test -A --filter age test/client/cache_test.ts",
+    file: "src/client/cache/cache_state.ts",
+    target: "if (leftMs !== undefined && leftMs <= 0) return undefined;",
+    replacement: "",
+  },
+  {
+    name: "copy-keeps-what-has-changed-since",
+    breaks: EQUAL,
+    seenIn: "a read response that arrives after the poll that reported the change",
+    recipe: "deno test -A --filter meanwhile test/client/cache_test.ts",
+    file: "src/client/cache/prefix_cache.ts",
+    target: "if (known === undefined || appliedIndex < known.appliedIndex) return;",
+    replacement: "if (known === undefined || appliedIndex < 0) return;",
+  },
+  {
+    name: "copy-is-empty-while-it-is-made-anew",
+    breaks: "a cache serves reads without a staleness bound even while disconnected",
+    recipe: "deno test -A --filter contents test/client/cache_test.ts",
+    file: "src/client/cache/prefix_cache.ts",
+    target: "this.#contents = await this.#fill(signal);",
+    replacement:
+      "this.#contents = new Contents();\n      this.#contents = await this.#fill(signal);",
+  },
+  {
+    name: "joint-page-of-a-leader-that-may-be-deposed",
+    breaks: "a read sees every write committed before it started",
+    recipe: "deno test -A --filter front test/node/multi_partition_scan_test.ts",
+    file: "src/node/routing/multi_partition_scan.ts",
+    target: 'if (outcome === "ready") ready.push(one);',
+    replacement: 'if (outcome !== "stopping") ready.push(one);',
+  },
+  {
+    name: "joint-page-ends-at-a-locked-key-for-good",
+    breaks: "a scan returns every key that exists throughout",
+    recipe: "deno test -A test/node/multi_partition_scan_test.ts",
+    file: "src/store/multi_partition_page.ts",
+    target: "const isWhole = head === undefined && locked === undefined;",
+    replacement: "const isWhole = head === undefined;",
+  },
+];

@@ -1,0 +1,186 @@
+// Clock and disk nemeses: clock jumps, drift and strobing, and full or slow disks.
+
+import { between, pick } from "../random.ts";
+import type {
+  Arena,
+  Bite,
+  MachineChange,
+  MachineCounters,
+  MachineSettings,
+  Nemesis,
+  Random,
+  Strike,
+  SystemNode,
+} from "../types.ts";
+import { rest } from "../sleep.ts";
+import { CHOICES, choose, namesOf } from "./targets.ts";
+
+const DAY_MS = 86_400_000;
+const STROBE_MS = 250;
+/** Minimum clock error for a clock fault to count as effective. */
+const CLOCK_ERROR_MS_MIN = 30;
+
+/** Returns the change that clears `settings`. */
+function undone(settings: MachineSettings): MachineChange {
+  return Object.fromEntries(Object.keys(settings).map((name) => [name, undefined]));
+}
+
+/** Applies settings to the targets until healed. `bite` describes the observed effect, if any. */
+async function strikeMachines(
+  { system }: Arena,
+  targets: readonly SystemNode[],
+  settings: (node: SystemNode) => MachineSettings,
+  detail: string,
+  bite: (now: MachineCounters, before: MachineCounters) => string | undefined,
+): Promise<Strike> {
+  const machines = system.machines!;
+  const before = await Promise.all(targets.map((node) => machines.counters(node)));
+  for (const node of targets) await machines.steer(node, settings(node));
+  return {
+    targets: namesOf(targets),
+    detail,
+    async verify(): Promise<Bite> {
+      const now = await Promise.all(targets.map((node) => machines.counters(node)));
+      const said = now.flatMap((counters, i) => bite(counters, before[i]!) ?? []);
+      return { bit: said.length > 0, detail: said.join(", ") };
+    },
+    async heal() {
+      for (const node of targets) await machines.steer(node, undone(settings(node)));
+    },
+  };
+}
+
+function clockBite({ wallErrorMs }: MachineCounters): string | undefined {
+  const off = Math.abs(wallErrorMs) >= CLOCK_ERROR_MS_MIN;
+  return off ? `a clock is off by ${(wallErrorMs / 1000).toFixed(2)} s` : undefined;
+}
+
+/** Draws a jump of 0.1 to 1 s, 1 to 60 s, or one day, forwards or backwards. */
+function jumpMs(random: Random): number {
+  const range = pick(random, [[100, 1000], [1000, 60_000], [DAY_MS, DAY_MS]] as const);
+  return Math.round((random() < 0.5 ? -1 : 1) * between(random, range));
+}
+
+const CLOCK_JUMP: Nemesis = {
+  name: "clock-jump",
+  summary: "Moves wall clocks forwards or backwards by up to a day",
+  needs: ["clocks"],
+  layer: "machines",
+  pace: { quietMs: [500, 1500], faultMs: [1000, 3000] },
+  async strike(arena) {
+    const targets = await choose(arena, pick(arena.random, CHOICES));
+    const jumps = new Map(targets.map(({ name }) => [name, jumpMs(arena.random)]));
+    const settings = ({ name }: SystemNode) => ({ wallOffsetMs: jumps.get(name)! });
+    const detail = targets.map(({ name }) => `${name} ${jumps.get(name)} ms`).join(", ");
+    return await strikeMachines(arena, targets, settings, detail, clockBite);
+  },
+};
+
+const CLOCK_DRIFT: Nemesis = {
+  name: "clock-drift",
+  summary: "Runs wall and monotonic clocks at half to double speed",
+  needs: ["clocks"],
+  layer: "machines",
+  pace: { quietMs: [500, 1500], faultMs: [1500, 4000] },
+  async strike(arena) {
+    const targets = await choose(arena, pick(arena.random, CHOICES));
+    const rates = new Map(
+      targets.map(({ name }) => [name, pick(arena.random, [0.5, 0.8, 1.25, 2])]),
+    );
+    const settings = ({ name }: SystemNode) => ({ clockRate: rates.get(name)! });
+    const detail = targets.map(({ name }) => `${name} x${rates.get(name)}`).join(", ");
+    return await strikeMachines(arena, targets, settings, detail, clockBite);
+  },
+};
+
+const CLOCK_STROBE: Nemesis = {
+  name: "clock-strobe",
+  summary: "Moves wall clocks back and forth several times per second",
+  needs: ["clocks"],
+  layer: "machines",
+  pace: { quietMs: [500, 1500], faultMs: [1500, 3000] },
+  async strike(arena) {
+    const machines = arena.system.machines!;
+    const targets = await choose(arena, pick(arena.random, CHOICES));
+    const wallOffsetMs = jumpMs(arena.random);
+    const made = await strikeMachines(
+      arena,
+      targets,
+      () => ({ wallOffsetMs }),
+      `${wallOffsetMs} ms and back`,
+      clockBite,
+    );
+    let healed = false;
+    let seen: Bite = { bit: false, detail: "" };
+    const strobe = (async () => {
+      for (let away = true; !healed; away = !away) {
+        if (away) seen = await made.verify();
+        await rest(STROBE_MS, () => healed);
+        for (const node of targets) {
+          if (!healed) {
+            await machines.steer(node, { wallOffsetMs: away ? undefined : wallOffsetMs });
+          }
+        }
+      }
+    })();
+    // `heal` awaits this promise and reports its error.
+    strobe.catch(() => {});
+    return {
+      ...made,
+      verify: () => seen,
+      async heal() {
+        healed = true;
+        await strobe;
+        await made.heal();
+      },
+    };
+  },
+};
+
+const FULL_DISK: Nemesis = {
+  name: "full-disk",
+  summary: "Fills the disk of one node, a minority, a majority, all nodes, or the leader",
+  needs: ["space"],
+  layer: "machines",
+  pace: { quietMs: [500, 1500], faultMs: [1500, 3000] },
+  async strike(arena) {
+    const choice = pick(arena.random, CHOICES);
+    const targets = await choose(arena, choice);
+    return await strikeMachines(
+      arena,
+      targets,
+      () => ({ quotaBytes: 0 }),
+      choice,
+      (now, before) => {
+        const times = now.noSpaceAnswers - before.noSpaceAnswers;
+        return times > 0 ? `${times} out-of-space errors` : undefined;
+      },
+    );
+  },
+};
+
+const SLOW_DISK: Nemesis = {
+  name: "slow-disk",
+  summary: "Delays every fsync by 20 to 500 ms",
+  needs: ["disks"],
+  layer: "machines",
+  pace: { quietMs: [500, 1500], faultMs: [1500, 4000] },
+  async strike(arena) {
+    const choice = pick(arena.random, CHOICES);
+    const syncDelayMs = Math.round(between(arena.random, [20, 500]));
+    const targets = await choose(arena, choice);
+    const detail = `${choice}, ${syncDelayMs} ms`;
+    return await strikeMachines(arena, targets, () => ({ syncDelayMs }), detail, (now, before) => {
+      const times = now.delayedSyncs - before.delayedSyncs;
+      return times > 0 ? `${times} delayed fsyncs` : undefined;
+    });
+  },
+};
+
+export const MACHINE_NEMESES: readonly Nemesis[] = [
+  CLOCK_JUMP,
+  CLOCK_DRIFT,
+  CLOCK_STROBE,
+  FULL_DISK,
+  SLOW_DISK,
+];

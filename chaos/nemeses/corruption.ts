@@ -1,0 +1,87 @@
+// File corruption nemesis. It stops a minority of nodes, corrupts their files and restarts them.
+//
+// The fault takes effect if the nodes log the damage. Healing waits until the cluster has rebuilt
+// the affected replicas, because a further loss could otherwise affect a majority.
+
+import { shuffled } from "../random.ts";
+import type { Arena, Nemesis, Strike, SystemNode } from "../types.ts";
+import { until } from "../../scripts/support/wait.ts";
+import { DAMAGES } from "./corrupt_files.ts";
+import { choose, namesOf } from "./targets.ts";
+
+const SETTLE_TIMEOUT_MS = 60_000;
+const TERMINATE_TIMEOUT_MS = 15_000;
+const NOTICE_TIMEOUT_MS = 15_000;
+/** Matches the log lines of a node that has detected corruption. */
+const NOTICED = /damaged|lost acknowledged data/;
+
+function logLength(node: SystemNode): number {
+  return Deno.statSync(node.logFile).size;
+}
+
+function logSince(node: SystemNode, length: number): string {
+  return new TextDecoder().decode(Deno.readFileSync(node.logFile).subarray(length));
+}
+
+/** Applies the first applicable kind of corruption, trying the kinds in random order. */
+function damage(node: SystemNode, only: string | undefined, arena: Arena): string | undefined {
+  const ways = only === undefined ? shuffled(arena.random, Object.keys(DAMAGES)) : [only];
+  for (const way of ways) {
+    const done = DAMAGES[way]!(node.dataDir, arena.random);
+    if (done !== undefined) return `${node.name}: ${done}`;
+  }
+  return undefined;
+}
+
+async function strike(arena: Arena, only?: string): Promise<Strike | undefined> {
+  const { system } = arena;
+  const membership = system.membership!;
+  await membership.settled(SETTLE_TIMEOUT_MS);
+  const targets = await choose(arena, "minority");
+  const logs = new Map(targets.map((node) => [node, logLength(node)]));
+  // A clean shutdown advances the durable mark to the end of the log, so all of it can be
+  // corrupted.
+  for (const node of targets) await system.terminate(node, TERMINATE_TIMEOUT_MS);
+  const done = targets.map((node) => damage(node, only, arena));
+  for (const node of targets) await system.restart(node);
+  const details = done.filter((detail) => detail !== undefined);
+  if (details.length === 0) return undefined;
+  return {
+    targets: namesOf(targets),
+    detail: details.join(", "),
+    async verify() {
+      const noticed = () =>
+        targets.filter((node, i) =>
+          done[i] !== undefined && NOTICED.test(logSince(node, logs.get(node)!))
+        );
+      // A node does not read a snapshot that it does not need, so stop waiting once all nodes
+      // serve.
+      await until("the corruption is detected", NOTICE_TIMEOUT_MS, async () => {
+        if (noticed().length === details.length) return true;
+        const said = await Promise.all(targets.map((node) => system.status(node)));
+        return said.every((status) => status !== undefined && status.length > 0);
+      }).catch(() => {});
+      const count = noticed().length;
+      return { bit: count === details.length, detail: `${count} of ${details.length} detected` };
+    },
+    heal: () => membership.settled(SETTLE_TIMEOUT_MS),
+  };
+}
+
+const DAMAGE: Nemesis = {
+  name: "damage",
+  summary: "Truncates, bit-flips or deletes durable files of a stopped minority",
+  needs: ["processes", "graceful-stop", "files", "membership"],
+  layer: "nodes",
+  pace: { quietMs: [1000, 2000], faultMs: [0, 500] },
+  strike: (arena) => strike(arena),
+};
+
+export const DAMAGE_SINGLES: readonly Nemesis[] = Object.keys(DAMAGES).map((way) => ({
+  ...DAMAGE,
+  name: `damage-${way}`,
+  summary: `Corrupts files of a stopped minority, always with ${way}`,
+  strike: (arena) => strike(arena, way),
+}));
+
+export const DAMAGE_NEMESES: readonly Nemesis[] = [DAMAGE];

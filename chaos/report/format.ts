@@ -1,0 +1,105 @@
+// Text formatting for reports: the one-sentence verdict, numbers and lists.
+
+import { nemesesText, type RunOptions, systemWords } from "../options.ts";
+import type { Fault } from "../types.ts";
+import type { Valid } from "../verdict.ts";
+import type { RunRecord } from "../run_record.ts";
+
+/** Formats a rounded number with thousands separators: "12,345". */
+export function number(value: number): string {
+  return Math.round(value).toLocaleString("en");
+}
+
+export function counted(count: number, one: string, many = `${one}s`): string {
+  return `${number(count)} ${count === 1 ? one : many}`;
+}
+
+export function seconds(durationMs: number): string {
+  return `${(durationMs / 1000).toFixed(durationMs < 9950 ? 1 : 0)} s`;
+}
+
+/** Formats a list as "a, b and c". */
+export function listed(items: readonly string[]): string {
+  return items.length < 2 ? items.join("") : `${items.slice(0, -1).join(", ")} and ${items.at(-1)}`;
+}
+
+export function verdictWord(valid: Valid): "Held" | "Violated" | "Unknown" {
+  return valid === true ? "Held" : valid === false ? "Violated" : "Unknown";
+}
+
+const SYSTEM_NAMES: Readonly<Record<string, string>> = {
+  "pontoon": "Pontoon",
+  "pontoon-deno-kv": "Pontoon through Deno.openKv()",
+  "pontoon-redis": "Pontoon through its Redis frontend",
+  "deno-kv": "Deno KV",
+  "etcd": "etcd",
+};
+
+export function systemTitle(name: string): string {
+  return SYSTEM_NAMES[name] ?? systemWords(name);
+}
+
+/** Describes the system under test, including its mutant, if any. */
+export function subjectOf({ system, mutant }: Pick<RunOptions, "system" | "mutant">): string {
+  const title = systemTitle(system);
+  return mutant === undefined ? title : `${title} with the mutant ${mutant}`;
+}
+
+/** Maximum number of fault kinds that are listed individually. */
+const KINDS_MAX = 4;
+
+/** Summarizes the faults, for example "with 3 faults (2 × kill, 1 × pause)". */
+export function faultsText({ faults }: { readonly faults: readonly Fault[] }): string {
+  if (faults.length === 0) return "without faults";
+  const counts = new Map<string, number>();
+  for (const { kind } of faults) counts.set(kind, (counts.get(kind) ?? 0) + 1);
+  if (counts.size > KINDS_MAX) {
+    return `with ${counted(faults.length, "fault")} of ${counts.size} kinds`;
+  }
+  const kinds = [...counts].map(([kind, count]) => `${count} × ${kind}`);
+  return `with ${counted(faults.length, "fault")} (${kinds.join(", ")})`;
+}
+
+/** Property that each workload checks, if it is not single-key linearizability. */
+const PROMISES: Readonly<Record<string, string>> = {
+  bank: "strictly serializable",
+  txn: "strictly serializable",
+  "list-append": "strictly serializable",
+  ttl: "correct",
+  lock: "correct",
+  counter: "correct",
+  watch: "correct",
+};
+
+/** Returns the verdict and its basis as one sentence. */
+export function sentenceOf(record: RunRecord): string {
+  const { valid, counts, options, elections, elapsedMs, judgement } = record;
+  const system = subjectOf(options);
+  const done = counts.ok + counts.fail + counts.info;
+  if (valid === "unknown") return `This run of ${system} is inconclusive.`;
+  const what = `${counted(done, "operation")} of ${options.workload} by ` +
+    `${counted(options.concurrency, "client")} in ${seconds(elapsedMs)}`;
+  if (valid === false) {
+    return `${system} violated its guarantees: ${what}, ${
+      faultsText(record)
+    }, produced a history ` +
+      `that no ${PROMISES[options.workload] ?? "linearizable"} system allows.`;
+  }
+  const changes = Math.max(0, elections.length - 1);
+  const led = options.nodes === 1 || elections.length === 0
+    ? ""
+    : changes === 0
+    ? "; one leader served throughout"
+    : `; the leader changed ${["", "once", "twice"][changes] ?? `${changes} times`}`;
+  const { conclusion, verdict, holds } = judgement;
+  const shown = conclusion !== undefined
+    ? `: ${conclusion.holds}`
+    : verdict?.verdict === "unknown" && holds !== undefined
+    ? ` are ${holds}`
+    : " have an order that explains every response";
+  return `${system} held: ${what}${shown}, ${faultsText(record)}${led}.`;
+}
+
+export function titleOf({ options }: Pick<RunRecord, "options">): string {
+  return `${subjectOf(options)}: ${options.workload} × ${nemesesText(options.nemeses)}`;
+}

@@ -1,0 +1,34 @@
+// Definitions of the deliberately buggy systems, which are implemented in `chaos/buggy/node.ts`.
+
+import type { SystemKind } from "./cluster.ts";
+import { denoCommand, localPath } from "./deno_command.ts";
+import { TRAITS } from "./capabilities.ts";
+
+/** Systems in which the chaos runner must find a violation. */
+export const WRONG_SYSTEMS = ["wrong-lww", "wrong-stale", "wrong-unsynced"] as const;
+
+const NODE = localPath("../buggy/node.ts", import.meta.url);
+const PERMISSIONS = ["--allow-read", "--allow-write", "--allow-net"];
+
+export function wrong(name: typeof WRONG_SYSTEMS[number]): SystemKind {
+  return {
+    name,
+    features: TRAITS.wrong.features,
+    abilities: ["processes"],
+    readyPath: "/health/ready",
+    command: (place, layout) =>
+      denoCommand(PERMISSIONS, NODE, [
+        ...[name, place.name, place.http, place.dataDir],
+        layout.places.map((other) =>
+          other.name === place.name ? other.http : layout.dialAddress(place.name, other.name)
+        ).join(","),
+      ]),
+    status: (_, { places }) =>
+      Promise.resolve([{
+        partition: "1",
+        term: 1,
+        leader: name === "wrong-lww" ? undefined : places[0]!.name,
+      }]),
+    versions: () => Promise.resolve({ deno: Deno.version.deno }),
+  };
+}

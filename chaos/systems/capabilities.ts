@@ -1,0 +1,83 @@
+// Static capabilities of each system: the features it offers and the faults it supports. They are
+// needed to plan runs before a system is created.
+
+import type { Ability, Feature } from "../types.ts";
+import type { Foreign } from "./external/external_system.ts";
+
+export interface Traits {
+  readonly features: readonly Feature[];
+  /** Supported faults, excluding those that depend on the link mechanism. */
+  readonly suffers: readonly Ability[];
+  /** True if nodes are connected by TCP links, whose faults depend on `--net`. */
+  readonly isLinked: boolean;
+}
+
+const PROCESS = ["processes", "pauses"] as const;
+/**
+ * Faults supported by every Pontoon system. Only plain `pontoon` also supports membership changes.
+ */
+const DOOR = [
+  ...PROCESS,
+  "graceful-stop",
+  "files",
+  "moves",
+  "clocks",
+  "space",
+  "disks",
+  "frames",
+] as const;
+
+export const TRAITS = {
+  pontoon: {
+    features: [
+      "kv",
+      "conditions",
+      "txn",
+      "idempotency",
+      "ttl",
+      "sums",
+      "locks",
+      "scan",
+      "watch",
+      "applied",
+    ],
+    suffers: [...DOOR, "membership"],
+    isLinked: true,
+  },
+  "pontoon-redis": { features: ["kv", "sums", "queues"], suffers: DOOR, isLinked: true },
+  "pontoon-deno-kv": {
+    features: ["kv", "conditions", "txn", "sums"],
+    suffers: DOOR,
+    isLinked: true,
+  },
+  "deno-kv": {
+    features: ["kv", "conditions", "txn", "sums"],
+    suffers: [...PROCESS, "clocks"],
+    isLinked: false,
+  },
+  wrong: { features: ["kv", "conditions"], suffers: [...PROCESS, "clocks"], isLinked: true },
+  /** Upper bound for a `cmd:` system. Its actual features are detected by probing. */
+  program: {
+    features: ["kv", "conditions", "txn", "idempotency", "ttl", "sums", "locks", "scan", "watch"],
+    suffers: [...PROCESS, "clocks", "space"],
+    isLinked: true,
+  },
+  maelstrom: {
+    features: ["messages"],
+    suffers: ["pauses", "links", "packet-loss", "slow-links", "frames"],
+    isLinked: false,
+  },
+} as const satisfies Record<string, Traits>;
+
+/** Returns the traits of an external system. */
+export function foreignTraits({ features, suffers }: Foreign): Traits {
+  return { features, suffers: [...PROCESS, ...suffers], isLinked: true };
+}
+
+/** Returns the faults that a system supports with the given link mechanism. */
+export function abilitiesOf({ suffers, isLinked }: Traits, net: "proxy" | "netns"): Ability[] {
+  if (!isLinked) return [...suffers];
+  return net === "proxy"
+    ? [...suffers, "links", "slow-links"]
+    : [...suffers.filter((ability) => ability !== "frames"), "links", "packet-loss"];
+}

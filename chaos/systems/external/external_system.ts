@@ -1,0 +1,92 @@
+// Adapter framework for external systems such as etcd, Redis and PostgreSQL. Nodes run the
+// installed binaries, and a gateway translates the key API for each node.
+
+import type { Ability, Feature, Leases } from "../../types.ts";
+import type { SystemKind } from "../cluster.ts";
+import { gatewayCommand, withGateways } from "../gateways.ts";
+import type { Layout, LinkShape, Place } from "../network_layout.ts";
+import { Reaping } from "../program/reaper_client.ts";
+
+/** Description of an external system. */
+export interface Foreign {
+  readonly name: string;
+  readonly features: readonly Feature[];
+  readonly leases?: Leases;
+  /**
+   * Supported machine faults. "clocks" does not work for Go programs, and "space" requires that a
+   * node never replaces its data directory.
+   */
+  readonly suffers: readonly Extract<Ability, "clocks" | "space">[];
+  /** Returns why the system cannot run here and what to install, or undefined if it can run. */
+  obstacle(): string | undefined;
+  /**
+   * How the proxy intercepts peer links. Absent if each node advertises a single address that
+   * cannot be proxied, so that partitions require network namespaces.
+   */
+  readonly links?: LinkShape;
+  /** Configures the nodes for one run. */
+  nodes(layout: Layout): ForeignNodes;
+}
+
+/**
+ * The nodes of one run. All `Place` and `Layout` arguments have the real addresses, not the
+ * gateway's.
+ */
+export interface ForeignNodes
+  extends Pick<SystemKind, "command" | "status" | "examine" | "clock" | "versions"> {
+  /** Name of the store in `gateway.ts` that connects to the nodes. */
+  readonly store: string;
+  /** Returns the store's connection target for a node. Default: the node's client address. */
+  target?(place: Place): string;
+}
+
+/** Returns the path of the first of `names` found in `folders`, which defaults to `PATH`. */
+export function findProgram(names: readonly string[], folders?: readonly string[]) {
+  const all = folders ?? (Deno.env.get("PATH") ?? "").split(":").filter((part) => part !== "");
+  return names.flatMap((name) => all.map((folder) => `${folder}/${name}`)).find(isFile);
+}
+
+function isFile(path: string): boolean {
+  try {
+    return Deno.statSync(path).isFile;
+  } catch {
+    return false;
+  }
+}
+
+/** Builds the `SystemKind` and layout that run an external system behind gateways. */
+export function foreignKind(
+  { name, features, leases, nodes }: Foreign,
+  plain: Layout,
+): { readonly kind: SystemKind; readonly layout: Layout } {
+  const { layout, fronts } = withGateways(plain);
+  const own = nodes(plain);
+  const plainly = (place: Place) => plain.places.find((one) => one.name === place.name)!;
+  const { target } = own;
+  const gateways = target === undefined
+    ? fronts
+    : fronts.map(({ listen }, i) => ({ listen, target: target(plain.places[i]!) }));
+  const reaping = new Reaping();
+  return {
+    kind: {
+      name,
+      features,
+      abilities: ["processes"],
+      ...leases && { leases },
+      readyPath: "/health/ready",
+      companion: gatewayCommand(own.store, gateways),
+      command: (place, _, joining) => own.command(plainly(place), plain, joining),
+      process: (place, onOwnEnd) => reaping.process(place, onOwnEnd),
+      status: (place) => own.status(plainly(place), plain),
+      ...own.examine && { examine: (place: Place) => own.examine!(plainly(place), plain) },
+      ...own.clock && { clock: (place: Place) => own.clock!(plainly(place)) },
+      versions: () => own.versions(),
+      close: () => reaping.close(),
+    },
+    // Readiness probes go to the node's gateway.
+    layout: {
+      ...layout,
+      places: layout.places.map((place) => ({ ...place, http: place.clientHttp })),
+    },
+  };
+}

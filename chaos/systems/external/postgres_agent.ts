@@ -1,0 +1,280 @@
+// Failover agent for one PostgreSQL node, modelled on the scripts that are used without a consensus
+// store. It takes `AgentOptions` as a JSON argument, supervises the local server and polls all
+// servers in rounds.
+//
+// - If a replica reaches a majority and sees no primary for `HEADLESS_MS`, the most advanced
+//   replica is promoted.
+// - A primary steps down if it reaches no majority for `LONELY_MS`, or if it sees a newer primary.
+// - A restarted server always starts as a replica.
+
+import { existsSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
+import { sleep } from "../../sleep.ts";
+import { split } from "../network_layout.ts";
+import { type Client, connect, DATABASE, drop, USER } from "./postgres_client.ts";
+import { SCHEMA } from "./postgres_store.ts";
+
+export interface AgentOptions {
+  readonly name: string;
+  readonly address: string;
+  /** Addresses by which this node reaches the other nodes, by name. */
+  readonly peers: Readonly<Record<string, string>>;
+  /** True for the node that creates the database and starts as the primary. */
+  readonly isFirst: boolean;
+  readonly dataDir: string;
+  /** Directory of the PostgreSQL binaries. */
+  readonly programs: string;
+  /** Number of synchronous replicas that must confirm a commit. */
+  readonly copies: number;
+}
+
+/** Contents of the JSON status file, which the agent rewrites in every round. */
+export interface AgentStatus {
+  readonly term: number;
+  readonly leader?: string;
+  /** True if the server is the primary or is streaming from another server. */
+  readonly isLinked: boolean;
+  readonly wallMs: number;
+}
+
+/** Replication state of one server. */
+interface Said {
+  readonly name: string;
+  readonly isPrimary: boolean;
+  /** Number of the latest failover that the server knows of. */
+  readonly term: number;
+  /** WAL position (LSN) that the server has reached. */
+  readonly position: number;
+  /** True if the server is streaming from another server. */
+  readonly isFed: boolean;
+  readonly upstream: string;
+}
+
+const LOOK = `select not pg_is_in_recovery() as "isPrimary",
+  (select coalesce(max(term), 0) from terms) as term,
+  case when pg_is_in_recovery()
+    then greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())
+    else pg_current_wal_flush_lsn() end - '0/0' as position,
+  exists (select from pg_stat_wal_receiver where status = 'streaming') as "isFed",
+  current_setting('primary_conninfo') as upstream`;
+const ROUND_MS = 200;
+const ASK_TIMEOUT_MS = 500;
+/**
+ * Timeouts are extended by this multiple of the local server's latency, to tolerate a busy machine.
+ */
+const SLOW_FACTOR = 4;
+/** Cap on a latency sample. A longer one means that this process was paused. */
+const SLOW_MS_MAX = 500;
+/** Time without a majority after which a primary steps down. Must be below `HEADLESS_MS`. */
+const LONELY_MS = 900;
+const HEADLESS_MS = 1600;
+/** Time without streaming after which a replica is assumed to have diverged and is rebuilt. */
+const STARVED_MS = 3000;
+/** Command prefix that drops root, which PostgreSQL requires, but keeps access to root's files. */
+const UNPRIVILEGED = Deno.uid() !== 0 ? [] : [
+  ...["setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups"],
+  ...["--inh-caps", "+dac_override", "--ambient-caps", "+dac_override"],
+];
+
+const options: AgentOptions = JSON.parse(Deno.args[0]!);
+const { name, address, peers, dataDir, copies } = options;
+const servers = new Map([[name, address], ...Object.entries(peers)]);
+const connections = new Map<string, Client>();
+/** Decaying maximum of the local server's response time. */
+let slowMs = 0;
+/** Highest term that any server has reported. */
+let latestTerm = 0;
+let server: ChildProcess | undefined;
+
+function start(program: string, args: readonly string[]): ChildProcess {
+  const [first, ...rest] = [...UNPRIVILEGED, `${options.programs}/${program}`, ...args];
+  return spawn(first!, rest, { stdio: ["ignore", "inherit", "inherit"] });
+}
+
+async function run(program: string, ...args: string[]): Promise<boolean> {
+  const [code] = await once(start(program, args), "exit");
+  return code === 0;
+}
+
+function startServer(isReplica: boolean): void {
+  if (isReplica) writeFileSync(`${dataDir}/standby.signal`, "");
+  // The previous server has exited, and its PID may have been reused.
+  rmSync(`${dataDir}/postmaster.pid`, { force: true });
+  const { host, port } = split(address);
+  const settings = {
+    listen_addresses: host,
+    port,
+    unix_socket_directories: "",
+    cluster_name: name,
+    // No fault that applies to this system discards the page cache.
+    fsync: "off",
+    wal_retrieve_retry_interval: "200ms",
+    wal_sender_timeout: "2s",
+    wal_receiver_timeout: "2s",
+    synchronous_standby_names: copies === 0 ? "" : `ANY ${copies} (${[...servers.keys()]})`,
+  };
+  const flags = Object.entries(settings).flatMap(([key, value]) => ["-c", `${key}=${value}`]);
+  const child = start("postgres", ["-D", dataDir, ...flags]);
+  server = child;
+  child.on("exit", (code) => {
+    // The chaos runner restarts the node.
+    if (server === child) Deno.exit(code === 0 ? 1 : code ?? 1);
+  });
+}
+
+/** Stops the server in immediate mode, without waiting for replication. */
+async function stopServer(): Promise<void> {
+  const child = server!;
+  server = undefined;
+  for (const connection of connections.values()) drop(connection);
+  connections.clear();
+  const ended = once(child, "exit");
+  child.kill("SIGQUIT");
+  await ended;
+}
+
+/** Runs SQL on a node and returns the rows of the last statement. */
+async function query(node: string, text: string): Promise<Record<string, string>[]> {
+  let client = connections.get(node);
+  try {
+    const timeoutMs = ASK_TIMEOUT_MS + SLOW_FACTOR * slowMs;
+    client ??= await connect(servers.get(node)!, timeoutMs);
+    connections.set(node, client);
+    return [await client.query({ text, query_timeout: timeoutMs } as { text: string })].flat().at(
+      -1,
+    )!.rows;
+  } catch (cause) {
+    if (client !== undefined) drop(client);
+    connections.delete(node);
+    throw cause;
+  }
+}
+
+async function look(node: string): Promise<Said | undefined> {
+  const startMs = performance.now();
+  const [row] = await query(node, LOOK).catch(() => []);
+  if (node === name) {
+    slowMs = Math.max(Math.min(performance.now() - startMs, SLOW_MS_MAX), 0.9 * slowMs);
+  }
+  if (row === undefined) return undefined;
+  const { term, position, ...said } = row;
+  latestTerm = Math.max(latestTerm, Number(term));
+  return { name: node, term: Number(term), position: Number(position), ...said } as unknown as Said;
+}
+
+function upstreamOf(node: string): string {
+  const { host, port } = split(servers.get(node)!);
+  const plainly = "sslmode=disable gssencmode=disable connect_timeout=3";
+  return `host=${host} port=${port} user=${USER} application_name=${name} ${plainly}`;
+}
+
+/** Points `node` at the primary with the connection string `upstream`. "" stops its replication. */
+async function feed(node: string, upstream: string): Promise<void> {
+  await query(node, `alter system set primary_conninfo = '${upstream}'`);
+  await query(node, "select pg_reload_conf()");
+}
+
+async function create(): Promise<void> {
+  await run("initdb", "-D", dataDir, "-U", USER, "-A", "trust", "-N", "-E", "UTF8", "--locale=C");
+  const anyone = ["all", "replication"].map((what) => `host ${what} all 0.0.0.0/0 trust\n`);
+  writeFileSync(`${dataDir}/pg_hba.conf`, anyone.join(""));
+  startServer(false);
+  const tables = `set synchronous_commit = local; ${SCHEMA}
+    create table if not exists terms (term int primary key, leader text);
+    insert into terms values (1, '${name}') on conflict do nothing`;
+  while (await query(name, tables).catch(() => undefined) === undefined) await sleep(ROUND_MS);
+}
+
+/** Replaces the local data with a base backup of `node`. */
+async function copy(node: string): Promise<boolean> {
+  const fresh = `${dataDir}.new`;
+  rmSync(fresh, { recursive: true, force: true });
+  const source = `${upstreamOf(node)} dbname=${DATABASE}`;
+  if (!await run("pg_basebackup", "-D", fresh, "-d", source, "-N", "-c", "fast")) return false;
+  if (server !== undefined) await stopServer();
+  rmSync(dataDir, { recursive: true, force: true });
+  renameSync(fresh, dataDir);
+  return true;
+}
+
+/**
+ * Detaches all reachable replicas from the old primary, then promotes this node if it is the most
+ * advanced.
+ */
+async function elect(others: readonly Said[]): Promise<void> {
+  const voters = [name, ...others.map((other) => other.name)];
+  await Promise.all(voters.map((voter) => feed(voter, "")));
+  await sleep(ROUND_MS);
+  const said = await Promise.all(voters.map(look));
+  if (said.some((one) => one === undefined || one.isPrimary || one.isFed)) return;
+  const [first] = (said as Said[]).sort((a, b) =>
+    b.term - a.term || b.position - a.position || (a.name < b.name ? -1 : 1)
+  );
+  if (first!.name !== name) return;
+  await query(name, "select pg_promote(false)");
+  const term = `set synchronous_commit = local;
+    insert into terms values (${latestTerm + 1}, '${name}') on conflict do nothing;
+    reset synchronous_commit`;
+  while (await query(name, term).catch(() => undefined) === undefined) await sleep(ROUND_MS);
+}
+
+/** Returns whether primary `own` must yield to `other`. Names break ties, so exactly one yields. */
+function isReplacedBy(own: Said, other: Said): boolean {
+  return other.term > own.term || (other.term === own.term && other.name < own.name);
+}
+
+async function watch(): Promise<never> {
+  // The step-down timer starts only after the first contact with a majority.
+  let majorityMs = Infinity;
+  let primaryMs = performance.now();
+  let fedMs = primaryMs;
+  for (;; await sleep(ROUND_MS)) {
+    const [own, ...answers] = await Promise.all([...servers.keys()].map(look));
+    if (own === undefined) continue;
+    const nowMs = performance.now();
+    const patienceMs = SLOW_FACTOR * slowMs;
+    const others = answers.filter((one) => one !== undefined);
+    const isMajority = 2 * (others.length + 1) > servers.size;
+    if (isMajority) majorityMs = nowMs;
+    const primary = others.filter((one) => one.isPrimary).sort((a, b) => b.term - a.term)[0];
+    const leader = own.isPrimary ? name : primary?.name;
+    const status: AgentStatus = {
+      term: own.term,
+      ...leader === undefined ? {} : { leader },
+      isLinked: own.isPrimary || own.isFed,
+      wallMs: Date.now(),
+    };
+    // Replace the status file atomically.
+    writeFileSync(`${dataDir}.told`, JSON.stringify(status));
+    renameSync(`${dataDir}.told`, `${dataDir}.status`);
+    if (own.isPrimary) {
+      const isReplaced = primary !== undefined && isReplacedBy(own, primary);
+      if (isReplaced || nowMs - majorityMs > LONELY_MS + patienceMs) {
+        await stopServer();
+        startServer(true);
+        primaryMs = fedMs = performance.now();
+      }
+    } else if (primary !== undefined) {
+      primaryMs = nowMs;
+      if (own.isFed) fedMs = nowMs;
+      if (own.upstream !== upstreamOf(primary.name)) {
+        await feed(name, upstreamOf(primary.name)).catch(() => {});
+        fedMs = nowMs;
+      } else if (nowMs - fedMs > STARVED_MS + patienceMs && await copy(primary.name)) {
+        startServer(true);
+        fedMs = performance.now();
+      }
+    } else if (isMajority && nowMs - primaryMs > HEADLESS_MS + 2 * patienceMs) {
+      await elect(others).catch(() => {});
+    }
+  }
+}
+
+if (existsSync(`${dataDir}/PG_VERSION`)) startServer(true);
+else if (options.isFirst) await create();
+else {
+  while (!await copy(Object.keys(peers)[0]!)) await sleep(ROUND_MS);
+  startServer(true);
+}
+await watch();

@@ -1,0 +1,70 @@
+// Helpers shared by the Redis systems: locating the Redis or Valkey binary, and querying a server.
+
+import { split } from "../network_layout.ts";
+import { findProgram } from "./external_system.ts";
+
+const SERVERS = ["valkey-server", "redis-server"];
+const ASK_TIMEOUT_MS = 1000;
+
+/** Returns the path of the server binary, if one is installed. */
+export function server(): string | undefined {
+  return findProgram(SERVERS);
+}
+
+export function redisObstacle(): string | undefined {
+  return server() === undefined
+    ? "needs valkey-server or redis-server (apt-get install redis-server)"
+    : undefined;
+}
+
+/**
+ * Returns a command that runs two servers, given their configuration files, as one node. `more`
+ * holds extra arguments for the second server.
+ */
+export function twoServers(first: string, second: string, ...more: string[]) {
+  const script = '"$0" "$1" & shift; exec "$0" "$@"';
+  return { program: "/bin/sh", args: ["-c", script, server()!, first, second, ...more] };
+}
+
+/** Sends one command to the server at `address`. Rejects after `ASK_TIMEOUT_MS`. */
+export async function ask(address: string, command: string, ...args: string[]): Promise<unknown> {
+  const { Redis } = await import("ioredis");
+  const client = new Redis({
+    ...split(address),
+    lazyConnect: true,
+    enableReadyCheck: false,
+    connectTimeout: ASK_TIMEOUT_MS,
+    commandTimeout: ASK_TIMEOUT_MS,
+    retryStrategy: () => null,
+  });
+  client.on("error", () => {}); // the command reports the error
+  try {
+    await client.connect();
+    return await client.call(command, ...args);
+  } finally {
+    client.disconnect();
+  }
+}
+
+/** Returns whether the server is a master, or a replica whose link to its master is up. */
+export async function isLinked(address: string): Promise<boolean> {
+  const text = await ask(address, "INFO", "replication").catch(() => "");
+  return /role:master|master_link_status:up/.test(String(text));
+}
+
+/** Returns the server's wall-clock time in milliseconds. */
+export async function clockOf(address: string): Promise<number> {
+  const [seconds, micros] = await ask(address, "TIME") as string[];
+  return Number(seconds) * 1000 + Number(micros) / 1000;
+}
+
+export function redisVersions(): Promise<Record<string, string>> {
+  const { stdout } = new Deno.Command(server()!, { args: ["--version"] }).outputSync();
+  const text = new TextDecoder().decode(stdout);
+  return Promise.resolve({ server: /v=(\S+)/.exec(text)?.[1] ?? text.trim() });
+}
+
+/** Returns the number of replicas that form a majority together with the master. */
+export function copiesWanted(nodes: number): number {
+  return Math.floor(nodes / 2);
+}

@@ -1,0 +1,40 @@
+// Implements `SystemNode` from a node's addresses and paths (`Place`) and its process controller.
+
+import type { SystemNode } from "../types.ts";
+import type { NodeControl } from "./node_process.ts";
+import type { Place } from "./network_layout.ts";
+
+export class PlacedNode<Control extends NodeControl = NodeControl> implements SystemNode {
+  readonly place: Place;
+  readonly process: Control;
+  down = false;
+
+  constructor(place: Place, process: Control) {
+    this.place = place;
+    this.process = process;
+  }
+
+  get name(): string {
+    return this.place.name;
+  }
+
+  get http(): string {
+    return this.place.clientHttp;
+  }
+
+  get directHttp(): string {
+    return this.place.http;
+  }
+
+  get dataDir(): string {
+    return this.place.dataDir;
+  }
+
+  get logFile(): string {
+    return this.place.logFile;
+  }
+
+  get running(): boolean {
+    return this.process.running;
+  }
+}

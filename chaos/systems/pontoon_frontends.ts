@@ -1,0 +1,36 @@
+// The systems `pontoon-redis` and `pontoon-deno-kv`: ordinary Pontoon nodes, reached through a
+// gateway that translates the key API to their Redis or Deno KV frontend.
+
+import { freePorts } from "../../scripts/support/ports.ts";
+import type { SystemKind } from "./cluster.ts";
+import { gatewayCommand, withGateways } from "./gateways.ts";
+import type { Layout } from "./network_layout.ts";
+import { TRAITS } from "./capabilities.ts";
+
+/** Puts a gateway for the named frontend in front of `nodes`, the plain Pontoon system. */
+export function throughDoor(
+  name: "pontoon-redis" | "pontoon-deno-kv",
+  nodes: SystemKind,
+  plain: Layout,
+): { kind: SystemKind; layout: Layout } {
+  const { layout, fronts } = withGateways(plain);
+  const ports = name === "pontoon-redis" ? freePorts(2 * plain.places.length) : [];
+  const doors = Array.from(ports, (port) => `127.0.0.1:${port}`);
+  const gateways = fronts.map(({ listen, target }, i) => ({
+    listen,
+    target: doors[2 * i] ?? target,
+  }));
+  const kind: SystemKind = {
+    ...nodes,
+    name,
+    features: TRAITS[name].features,
+    companion: gatewayCommand(name.slice("pontoon-".length), gateways),
+    command: (place, _, joining) => {
+      const i = plain.places.findIndex((one) => one.name === place.name);
+      const { args, ...rest } = nodes.command(plain.places[i]!, plain, joining);
+      const flags = ["--redis", doors[2 * i]!, "--redis-cluster", doors[2 * i + 1]!];
+      return { ...rest, args: doors.length === 0 ? args : [...args, ...flags] };
+    },
+  };
+  return { kind, layout };
+}

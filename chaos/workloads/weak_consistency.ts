@@ -1,0 +1,172 @@
+// Checks workloads against consistency models weaker than linearizability (`--consistency`). Each
+// call is treated as a transaction and checked for the cycles that the model forbids. `eventual`
+// requires only that all nodes converge after the faults are healed.
+
+import { type ConsistencyModel, consistencyNamed, type Json } from "../../checker/mod.ts";
+import { cyclesIn } from "./list_append_checker.ts";
+import { registerCycles } from "./rw_register_checker.ts";
+import type {
+  Call,
+  Conclusion,
+  Evidence,
+  Flaw,
+  Outcome,
+  RecordedCall,
+  WorkloadDefinition,
+  WorkloadRun,
+  WorkloadSettings,
+} from "./types.ts";
+
+const EVENTUAL = "eventual";
+/** The model that equals sequential consistency when every transaction has one operation. */
+const SEQUENTIAL = "strong-session-serializable";
+
+/** Cycle checkers, by workload name. */
+const JUDGES: Readonly<
+  Record<string, (calls: readonly RecordedCall[], model: ConsistencyModel) => Flaw[]>
+> = { register: registerCycles, txn: registerCycles, "list-append": cyclesIn };
+
+function modelOf(promise: string): ConsistencyModel | undefined {
+  return promise === "sequential" ? SEQUENTIAL : consistencyNamed(promise);
+}
+
+/** Returns why `workload` cannot be checked against the model `promise`, or undefined if it can. */
+export function promiseObstacle(workload: string, promise: string): string | undefined {
+  if (promise === EVENTUAL) {
+    return workload === "register" ? undefined : `${EVENTUAL} requires the workload register`;
+  }
+  if (modelOf(promise) === undefined) {
+    return "expected sequential, eventual, or a model such as snapshot-isolation or serializable";
+  }
+  return workload in JUDGES
+    ? undefined
+    : `${promise} requires one of the workloads ${Object.keys(JUDGES).join(", ")}`;
+}
+
+/** Returns a variant of `workload` that is checked against the model `promise`. */
+export function underPromise(workload: WorkloadDefinition, promise: string): WorkloadDefinition {
+  return {
+    ...workload,
+    start(settings) {
+      const run = workload.start(settings);
+      return promise === EVENTUAL
+        ? new ConvergingRun(run, settings)
+        : withoutModel(run, ({ calls }) => ({
+          flaws: JUDGES[workload.name]!(calls, modelOf(promise)!),
+          holds: `no anomaly that ${promise} forbids`,
+          figures: [],
+        }));
+    },
+  };
+}
+
+/** Keeps the calls of `run`, but replaces its linearizability model with `conclude`. */
+function withoutModel(
+  run: WorkloadRun,
+  conclude: (evidence: Evidence) => Conclusion,
+): WorkloadRun {
+  return {
+    before: run.before,
+    next: (client) => run.next(client),
+    saw: (call, outcome) => run.saw?.(call, outcome),
+    after: () => run.after(),
+    conclude,
+  };
+}
+
+interface KeyCall {
+  readonly f: string;
+  readonly key: string;
+  readonly value?: Json;
+}
+
+function keyOf({ input }: Call): string {
+  return (input as unknown as KeyCall).key;
+}
+
+function valueIn(outcome: Outcome): Json {
+  return outcome.type === "ok" ? (outcome.output as { value?: Json }).value ?? null : null;
+}
+
+/** Checks eventual consistency by repeating the final reads on every node until all nodes agree. */
+class ConvergingRun implements WorkloadRun {
+  readonly before: WorkloadRun["before"];
+  readonly #run: WorkloadRun;
+  readonly #nodes: WorkloadSettings["nodes"];
+  /** Latest final read results, by key and node index. */
+  readonly #last = new Map<string, Map<number, Json>>();
+
+  constructor(run: WorkloadRun, { nodes }: WorkloadSettings) {
+    this.#run = run;
+    this.#nodes = nodes;
+    this.before = run.before;
+  }
+
+  next(client: number): Call {
+    return this.#run.next(client);
+  }
+
+  saw(call: Call, outcome: Outcome): void {
+    this.#run.saw?.(call, outcome);
+    if (call.at === undefined || outcome.type !== "ok") return;
+    const key = keyOf(call);
+    const answers = this.#last.get(key) ?? new Map<number, Json>();
+    this.#last.set(key, answers.set(call.at, valueIn(outcome)));
+  }
+
+  after(): readonly Call[] {
+    const reads = new Map(this.#run.after().map((call) => [keyOf(call), call]));
+    return [...reads.values()].flatMap((call) => this.#nodes().map((_, at) => ({ ...call, at })));
+  }
+
+  settled(): boolean {
+    return this.#divided().length === 0;
+  }
+
+  #divided(): [key: string, answers: ReadonlyMap<number, Json>][] {
+    return [...this.#last].filter(([, answers]) => new Set(answers.values()).size > 1);
+  }
+
+  conclude({ calls, isComplete = false }: Evidence): Conclusion {
+    const written = new Map<string, Set<Json>>();
+    const acknowledged = new Set<string>();
+    for (const { input, outcome } of calls) {
+      const { f, key, value = null } = input as unknown as KeyCall;
+      if (f !== "put" || outcome?.type === "fail") continue;
+      written.set(key, (written.get(key) ?? new Set()).add(value));
+      if (outcome?.type === "ok") acknowledged.add(key);
+    }
+    const flaws: Flaw[] = calls.flatMap(({ input, outcome, call }) => {
+      const { f, key } = input as unknown as KeyCall;
+      const value = f === "get" && outcome?.type === "ok" ? valueIn(outcome) : null;
+      return value === null || written.get(key)?.has(value) ? [] : [{
+        message: `${key} was read as ${JSON.stringify(value)}, which no client wrote`,
+        calls: [call],
+      }];
+    });
+    if (isComplete) {
+      for (const [key, answers] of this.#divided()) {
+        const said = [...answers].map(([at, value]) => `n${at + 1} ${JSON.stringify(value)}`);
+        flaws.push({
+          message: `nodes never converged on ${key}: ${said.join(", ")}`,
+          calls: [],
+        });
+      }
+      for (const [key, answers] of this.#last) {
+        if (!acknowledged.has(key) || [...answers.values()].some((value) => value !== null)) {
+          continue;
+        }
+        flaws.push({
+          message: `${key} had acknowledged writes, but no node has a value`,
+          calls: [],
+        });
+      }
+    }
+    return {
+      flaws,
+      holds: "all nodes converged on values that were written",
+      ...(isComplete ? {} : { undecided: "the final reads did not complete" }),
+      figures: [],
+    };
+  }
+}

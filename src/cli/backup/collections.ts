@@ -1,0 +1,88 @@
+// Reconstructs the large collections of a backup at a restore point.
+//
+// Item edits are replayed in memory, and only the result is sent to the cluster. Edits are not
+// idempotent, so sending them again in a resumed restore would duplicate items (invariant:
+// restore-replays-locally).
+
+import {
+  addHash,
+  BlockType,
+  decodeChanges,
+  decodePieces,
+  decodeRecords,
+  type Hash128,
+  pieceHash,
+  recordHash,
+} from "../../backup/mod.ts";
+import { listsChangeIn } from "../../store/collections/change.ts";
+import { type Lists, piecesOf } from "../../store/collections/edits.ts";
+import { LongValues } from "../../store/collections/collection_table.ts";
+import type { WatchEvent } from "../../store/types.ts";
+import { isLong, LONG_MARK } from "../../store/value.ts";
+import { blocksOf } from "./file.ts";
+import { belongs, isLive, type WantedState } from "./restore_point.ts";
+
+export interface LongValue {
+  /** The key, one character per byte. */
+  readonly key: string;
+  readonly contentType: string;
+  /** Remaining TTL at the restore point. */
+  readonly ttlMs: number | undefined;
+  readonly lists: Lists;
+}
+
+/** Yields the large collections that are live at the restore point. */
+export function* longValuesOf(wanted: WantedState): Generator<LongValue> {
+  if (!wanted.state.hasLong) return;
+  const values = new LongValues();
+  const found = new Map<string, Omit<LongValue, "lists">>();
+  const note = (
+    { key, contentType = "", expiresAtMs }: Pick<WatchEvent, "key" | "contentType" | "expiresAtMs">,
+    timeMs: number,
+  ) => {
+    const ttlMs = expiresAtMs === undefined ? undefined : expiresAtMs - timeMs;
+    if (isLive({ expiresAtMs }, timeMs)) found.set(key, { key, contentType, ttlMs });
+    else found.delete(key);
+  };
+  for (const { type, payload, moment } of blocksOf(wanted, BlockType.Items, BlockType.Records)) {
+    if (type === BlockType.Items) {
+      for (const { key, number, edits } of decodePieces(payload)) {
+        if (number === 0) values.begin(key);
+        values.edit(key, edits);
+      }
+    } else {
+      for (const record of decodeRecords(payload)) {
+        if (!isLong(record.value)) continue;
+        if (values.get(record.key) === undefined) values.begin(record.key);
+        note(record, moment.timeMs);
+      }
+    }
+  }
+  for (const { payload, moment } of blocksOf(wanted, BlockType.Changes)) {
+    for (const event of decodeChanges(payload).events) {
+      if (!belongs(event, moment)) continue;
+      const { key, value } = event;
+      if (isLong(value)) {
+        const change = listsChangeIn(value);
+        if (change?.kind === "move") values.move(change.from, key);
+        else if (change !== undefined) {
+          if (change.isNew) values.begin(key);
+          values.edit(key, change.edits);
+        }
+        note(event, moment.timeMs);
+      } else {
+        values.delete(key);
+        found.delete(key);
+      }
+    }
+  }
+  for (const value of found.values()) yield { ...value, lists: values.get(value.key)! };
+}
+
+/** Computes a large collection's contribution to the content hash. */
+export function longHash({ key, contentType, lists }: LongValue): Hash128 {
+  const hash = recordHash({ key, contentType, value: LONG_MARK });
+  let number = 0;
+  for (const edits of piecesOf(lists)) addHash(hash, pieceHash({ key, number: number++, edits }));
+  return hash;
+}

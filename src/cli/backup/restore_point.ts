@@ -1,0 +1,174 @@
+// Point-in-time restore: resolves `--at` to a position in each partition's recorded changes.
+//
+// Partitions have no common order, so a restore is consistent across partitions only at a
+// consistent cut that the backup recorded (invariant: consistent-cut).
+
+import {
+  type Block,
+  BlockType,
+  type CommonMoment,
+  decodeChanges,
+  decodeMoment,
+} from "../../backup/mod.ts";
+import { type WatchPosition, WHOLE_REVISION } from "../../store/watch_history.ts";
+import type { RecordView, WatchEvent } from "../../store/types.ts";
+import { EXIT, Exit, usage } from "../exit.ts";
+import type { BackupState } from "./state.ts";
+
+/** The restore point requested with `--at`. */
+export type Moment =
+  /** The last consistent cut, or all recorded changes if there is no cut or the log has a gap. */
+  | { readonly kind: "end" }
+  /** Each partition as it was dumped, without any changes. */
+  | { readonly kind: "copy" }
+  /**
+   * The last cut at or before this time on the backup client's clock. If there is no such cut, the
+   * changes recorded by then.
+   */
+  | { readonly kind: "time"; readonly wallMs: number }
+  /** The given log indexes. Other partitions get all their recorded changes. */
+  | { readonly kind: "index"; readonly indexes: ReadonlyMap<number, number> };
+
+/** Parses the argument of `--at`. Throws `Exit`. */
+export function parseMoment(text: string): Moment {
+  if (text === "end" || text === "copy") return { kind: text };
+  if (/^\d+:\d+(,\d+:\d+)*$/.test(text)) {
+    const pairs = text.split(",").map((pair): [number, number] => {
+      const [partition, index] = pair.split(":").map(Number);
+      return [partition, index];
+    });
+    const indexes = new Map(pairs);
+    if (indexes.size === pairs.length && pairs.every((pair) => pair.every(Number.isSafeInteger))) {
+      return { kind: "index", indexes };
+    }
+  }
+  const wallMs = /^\d{4}-\d\d-\d\dT\d\d:\d\d/.test(text) ? Date.parse(text) : NaN;
+  if (Number.isNaN(wallMs)) {
+    throw usage(
+      `Invalid --at ${text}: expected end, copy, a time (2026-03-01T12:00:00Z), or PARTITION:INDEX,…`,
+    );
+  }
+  return { kind: "time", wallMs };
+}
+
+/** The restore point of one partition. */
+export interface PartitionMoment {
+  /** Position up to which changes are applied, inclusive. */
+  upTo: WatchPosition;
+  /** Partition time at that position. Keys that have expired by then are not restored. */
+  timeMs: number;
+}
+
+/** Computes each partition's restore point during a scan of the file. */
+export class MomentFinder {
+  readonly #moment: Moment;
+  readonly partitions = new Map<number, PartitionMoment>();
+  #common: CommonMoment | undefined;
+
+  constructor(moment: Moment) {
+    this.#moment = moment;
+  }
+
+  /** Processes a block. Call it after `state` has accepted the block. */
+  take({ type, partition, payload }: Block, state: BackupState): void {
+    if (type === BlockType.Moment) return this.#takeCommon(decodeMoment(payload));
+    const own = state.partitions.get(partition);
+    if (own === undefined) return;
+    if (type === BlockType.Begin) {
+      const { changesTo: upTo, changesTimeMs: timeMs } = own;
+      this.partitions.set(partition, { upTo, timeMs });
+      return;
+    }
+    const found = this.partitions.get(partition);
+    if (type !== BlockType.Changes || found === undefined) return;
+    const { from, to, timeMs, wallMs } = decodeChanges(payload);
+    const moment = this.#moment;
+    const limit = moment.kind === "index" ? moment.indexes.get(partition) ?? Infinity : Infinity;
+    if (moment.kind === "copy" || moment.kind === "time" && wallMs > moment.wallMs) return;
+    if (to.revision <= limit) {
+      found.upTo = to;
+      found.timeMs = Math.max(found.timeMs, timeMs);
+    } else if (from.revision < limit) {
+      found.upTo = { revision: limit, subIndex: WHOLE_REVISION };
+    }
+  }
+
+  #takeCommon(common: CommonMoment): void {
+    const { kind } = this.#moment;
+    const isWanted = kind === "end" || kind === "time" && common.wallMs <= this.#moment.wallMs;
+    if (isWanted) this.#common = common;
+  }
+
+  /**
+   * Finalizes the restore points after the last block, and returns whether they form a consistent
+   * cut. Throws `Exit` if the file does not cover the requested point.
+   */
+  finish(state: BackupState): boolean {
+    const moment = this.#moment;
+    if (moment.kind === "index") checkIndexes(moment.indexes, state);
+    if (moment.kind === "time") checkTime(moment.wallMs, state);
+    const hasGap = [...state.partitions.values()].some(({ gone }) => gone !== undefined);
+    if (this.#common === undefined || moment.kind === "end" && hasGap) return false;
+    for (const { partition, applied, timeMs } of this.#common.partitions) {
+      const upTo = { revision: applied, subIndex: WHOLE_REVISION };
+      this.partitions.set(partition, { upTo, timeMs });
+    }
+    return true;
+  }
+}
+
+function checkIndexes(indexes: ReadonlyMap<number, number>, state: BackupState): void {
+  for (const [partition, index] of indexes) {
+    const own = state.partitions.get(partition);
+    if (own === undefined) throw usage(`--at: there is no partition ${partition} in the backup`);
+    const { begin: { applied }, changesTo: { revision } } = own;
+    if (index >= applied && index <= revision) continue;
+    throw new Exit(
+      EXIT.error,
+      `Partition ${partition} can be restored at indexes ${applied} to ${revision}, not ${index}`,
+    );
+  }
+}
+
+function checkTime(wallMs: number, state: BackupState): void {
+  const when = (ms: number) => new Date(ms).toISOString();
+  const all = [...state.partitions.values()];
+  const firstMs = Math.max(...all.map(({ begin }) => begin.wallMs));
+  const lastMs = state.trailer?.finishedMs ?? Math.max(...all.map((one) => one.changesWallMs));
+  if (wallMs < firstMs || wallMs > lastMs) {
+    throw new Exit(
+      EXIT.error,
+      `Cannot restore to ${when(wallMs)}: the backup covers ${when(firstMs)} to ${when(lastMs)}`,
+    );
+  }
+  for (const { begin: { partition }, gone, changesWallMs } of all) {
+    if (gone === undefined || wallMs <= changesWallMs) continue;
+    throw new Exit(
+      EXIT.error,
+      `The changes of partition ${partition} end at ${when(changesWallMs)}: ${gone}`,
+    );
+  }
+}
+
+/** A validated backup file and the restore point of each partition. */
+export interface WantedState {
+  readonly path: string;
+  readonly state: BackupState;
+  readonly moments: ReadonlyMap<number, PartitionMoment>;
+  /** Length of the file's valid prefix. */
+  readonly endBytes: number;
+  /** Whether any restore point is later than its partition's dump. */
+  readonly hasChanges: boolean;
+  /** Whether the restore points form a consistent cut, with no transaction partly applied. */
+  readonly isCommon: boolean;
+}
+
+/** Reports whether a record is unexpired at partition time `timeMs`. */
+export function isLive({ expiresAtMs }: Pick<RecordView, "expiresAtMs">, timeMs: number): boolean {
+  return expiresAtMs === undefined || expiresAtMs > timeMs;
+}
+
+/** Reports whether a change is at or before the restore point. */
+export function belongs({ revision, subIndex }: WatchEvent, { upTo }: PartitionMoment): boolean {
+  return revision < upTo.revision || revision === upTo.revision && subIndex <= upTo.subIndex;
+}

@@ -1,0 +1,97 @@
+// Computes the target state of a restore: validates a backup file, resolves the restore point, and
+// derives the content hash that the restored cluster must have.
+
+import {
+  BlockType,
+  type Content,
+  ContentSum,
+  decodeChanges,
+  decodeRecords,
+  type Hash128,
+  recordHash,
+} from "../../backup/mod.ts";
+import type { WatchEvent } from "../../store/types.ts";
+import { isLong } from "../../store/value.ts";
+import { EXIT, Exit } from "../exit.ts";
+import { blocksOf, scanBackup } from "./file.ts";
+import { longHash, longValuesOf } from "./collections.ts";
+import {
+  belongs,
+  isLive,
+  type Moment,
+  MomentFinder,
+  type PartitionMoment,
+  type WantedState,
+} from "./restore_point.ts";
+
+/**
+ * Validates a whole file and resolves the restore point. With `mayBeUnfinished`, accepts a
+ * truncated file if all its dumps are complete. Throws `Exit`.
+ */
+export function openWanted(path: string, moment: Moment, mayBeUnfinished: boolean): WantedState {
+  const finder = new MomentFinder(moment);
+  const scan = scanBackup(path, ({ block }, state) => finder.take(block, state));
+  const { state, damage, endBytes } = scan;
+  if (state.isEmpty) {
+    throw new Exit(EXIT.error, `${path} is not a backup: ${damage ?? "it is empty"}`);
+  }
+  const missing = state.missing();
+  const isFinished = state.trailer !== undefined && damage === undefined;
+  if (!isFinished && (missing.length > 0 || !mayBeUnfinished)) {
+    throw new Exit(EXIT.error, unfinished(path, damage, missing));
+  }
+  const isCommon = finder.finish(state) || state.partitions.size === 1;
+  const hasChanges = [...finder.partitions].some(([partition, { upTo }]) =>
+    upTo.revision > state.partitions.get(partition)!.begin.applied
+  );
+  return { path, state, moments: finder.partitions, endBytes, hasChanges, isCommon };
+}
+
+function unfinished(path: string, damage: string | undefined, missing: number[]): string {
+  if (missing.length > 0) {
+    const what = damage ?? "it was never finished";
+    return `${path}: ${what}; partitions without a complete copy: ${missing.join(", ")}`;
+  }
+  return `${path}: ${damage ?? "it was never finished"}\n` +
+    "All partitions are copied: finish it with kv backup --resume, or use it as it is with --unfinished";
+}
+
+/** A key's contribution to the content hash after its last change. */
+interface LastChange {
+  readonly hash: Hash128;
+  readonly expires: boolean;
+}
+
+/** Computes the content hash at the restore point. Memory use grows with the changed keys. */
+export function contentOf(wanted: WantedState): Content {
+  const { state } = wanted;
+  const changed = new Map<string, LastChange | undefined>();
+  if (wanted.hasChanges) {
+    for (const { payload, moment } of blocksOf(wanted, BlockType.Changes)) {
+      for (const event of decodeChanges(payload).events) {
+        if (belongs(event, moment)) changed.set(event.key, lastOf(event, moment));
+      }
+    }
+  }
+  const copied = state.content();
+  // The scan has already computed the hash for this case.
+  if (changed.size === 0 && copied.expiring.count === 0 && !state.hasLong) return copied;
+  const sum = new ContentSum();
+  for (const { payload, moment } of blocksOf(wanted, BlockType.Records)) {
+    for (const record of decodeRecords(payload)) {
+      if (isLong(record.value) || changed.has(record.key)) continue;
+      if (isLive(record, moment.timeMs)) sum.add(record);
+    }
+  }
+  for (const last of changed.values()) if (last !== undefined) sum.addHash(last.hash, last.expires);
+  for (const value of longValuesOf(wanted)) {
+    sum.addHash(longHash(value), value.ttlMs !== undefined);
+  }
+  return sum.content();
+}
+
+function lastOf(event: WatchEvent, { timeMs }: PartitionMoment): LastChange | undefined {
+  const { kind, key, value = "", contentType = "", expiresAtMs } = event;
+  if (kind !== "put" || isLong(value) || !isLive({ expiresAtMs }, timeMs)) return undefined;
+  return { hash: recordHash({ key, value, contentType }), expires: expiresAtMs !== undefined };
+}

@@ -1,0 +1,136 @@
+// Write batching for bulk loads (import, restore and follow).
+//
+// The operations that one request sends to a partition share Raft log entries, and an entry with
+// one key costs a replica about as much as an entry with hundreds. Writes are therefore buffered
+// until there are enough for each partition that they touch.
+
+import {
+  type BatchOperation,
+  type BatchResult,
+  type Kv,
+  type PontoonError,
+} from "../client/mod.ts";
+import { latin1OfKey } from "../client/encoding/key.ts";
+import type { Context } from "./context.ts";
+import { Exit, exitCodeOf, messageOf } from "./exit.ts";
+import { keyText, textOf } from "./format.ts";
+
+/** A batch is full at `COUNT_A_PARTITION` operations per partition, but at least `COUNT_MIN`. */
+const COUNT_MIN = 1600;
+const COUNT_A_PARTITION = 200;
+/** Buffered size at which a batch is full regardless of its count. */
+const SIZE_BYTES_MAX = 32 * 1024 * 1024;
+/** Maximum operations in flight, chosen so that a node completes them within one attempt. */
+const AT_ONCE = 4000;
+/** Minimum timeout. A cluster under bulk load responds more slowly than an idle one. */
+const TIMEOUT_MS_MIN = 60_000;
+
+/** Returns the abort signal and timeout for a bulk load request. */
+export function patience(
+  { interrupted, timeoutMs }: Pick<Context, "interrupted" | "timeoutMs">,
+): { readonly signal: AbortSignal; readonly timeoutMs: number } {
+  return { signal: interrupted, timeoutMs: Math.max(timeoutMs, TIMEOUT_MS_MIN) };
+}
+
+/** A put or a delete. */
+export type Change = Exclude<BatchOperation, { readonly op: "get" }>;
+
+/** A buffered operation and the input line that it came from. */
+interface Waiting {
+  readonly operation: BatchOperation;
+  readonly line: number | undefined;
+}
+
+/** Handler for a rejected operation. Returns false if it cannot handle the error. */
+type Rescue = (operation: BatchOperation, error: PontoonError) => boolean;
+
+export class Filler {
+  /** Number of operations applied. */
+  made = 0;
+  /** Number of conditional puts skipped because the key existed. */
+  skipped = 0;
+  readonly #kv: Pick<Kv, "partitionOf" | "batch">;
+  readonly #context: Pick<Context, "interrupted" | "timeoutMs">;
+  readonly #partitions = new Set<number>();
+  /**
+   * Buffered operations. Unconditional writes are coalesced by key, because each write to the same
+   * key would need a separate log entry.
+   */
+  #waiting = new Map<unknown, Waiting>();
+  #sizeBytes = 0;
+
+  constructor(
+    kv: Pick<Kv, "partitionOf" | "batch">,
+    context: Pick<Context, "interrupted" | "timeoutMs">,
+  ) {
+    this.#kv = kv;
+    this.#context = context;
+  }
+
+  /** Buffers an operation whose approximate size is `sizeBytes`. */
+  add(change: Change, sizeBytes: number, line?: number): void {
+    const { key, ifRevision } = change;
+    // A key that was about to expire gets the minimum TTL.
+    const operation = change.op === "put" && change.ttlMs !== undefined
+      ? { ...change, ttlMs: Math.max(1, change.ttlMs) }
+      : change;
+    this.#waiting.set(ifRevision === undefined ? latin1OfKey(key) : operation, { operation, line });
+    this.#partitions.add(this.#kv.partitionOf(key));
+    this.#sizeBytes += sizeBytes;
+  }
+
+  /** Whether the caller should flush. */
+  get isFull(): boolean {
+    const wanted = Math.max(COUNT_MIN, COUNT_A_PARTITION * this.#partitions.size);
+    return this.#waiting.size >= wanted || this.#sizeBytes >= SIZE_BYTES_MAX;
+  }
+
+  get isEmpty(): boolean {
+    return this.#waiting.size === 0;
+  }
+
+  /**
+   * Sends the buffered operations. More may be added concurrently. Throws the first failure:
+   * unchanged if it is retryable, and otherwise as an `Exit` that names the line and key.
+   */
+  async flush(rescue?: Rescue): Promise<void> {
+    const waiting = [...this.#waiting.values()];
+    this.#waiting = new Map();
+    this.#partitions.clear();
+    this.#sizeBytes = 0;
+    const results = await runByPartition(
+      this.#kv,
+      waiting.map(({ operation }) => operation),
+      this.#context,
+    );
+    for (const [i, result] of results.entries()) {
+      const { operation, line } = waiting[i];
+      if (result.op === "put" && !result.result.ok) this.skipped++;
+      else if (result.op !== "error") this.made++;
+      else if (!rescue?.(operation, result.error)) {
+        if (result.error.retryable) throw result.error;
+        const { key } = operation;
+        const name = keyText(typeof key === "string" ? key : textOf(key) ?? key);
+        const where = line === undefined ? name : `Line ${line}, ${name}`;
+        throw new Exit(exitCodeOf(result.error), `${where}: ${messageOf(result.error)}`);
+      }
+    }
+  }
+}
+
+/** Runs operations grouped by partition, in order within each. Returns results in input order. */
+async function runByPartition(
+  kv: Pick<Kv, "partitionOf" | "batch">,
+  operations: readonly BatchOperation[],
+  context: Pick<Context, "interrupted" | "timeoutMs">,
+): Promise<BatchResult[]> {
+  const partitions = operations.map(({ key }) => kv.partitionOf(key));
+  const order = [...operations.keys()].sort((a, b) => partitions[a] - partitions[b] || a - b);
+  const results: BatchResult[] = [];
+  for (let at = 0; at < order.length; at += AT_ONCE) {
+    const places = order.slice(at, at + AT_ONCE);
+    const done = await kv.batch(places.map((place) => operations[place]), patience(context));
+    done.forEach((result, i) => results[places[i]] = result);
+  }
+  return results;
+}

@@ -1,0 +1,140 @@
+// Paginated reads and writes of collections that are too large for one request. In an export, each
+// page is a line numbered by `part`, and `more` is true on all but the last.
+
+import { type Entry, type Key, type Kv, PontoonError } from "../client/mod.ts";
+import { latin1OfKey } from "../client/encoding/key.ts";
+import type { Context } from "./context.ts";
+import { entryDocument, jsonLine } from "./format.ts";
+import { patience } from "./bulk_writer.ts";
+
+/** One page of a collection's items. */
+export interface ItemsPart {
+  readonly key: Key;
+  /** The items as JSON text. */
+  readonly items: string | Uint8Array;
+  readonly contentType: string | undefined;
+  /** Page number. Part 1 starts, or restarts, the collection. */
+  readonly part: number;
+  readonly more: boolean;
+  readonly ttlMs: number | undefined;
+}
+
+export interface PartsOptions {
+  readonly signal: AbortSignal;
+  /** Snapshot ID from a scan. If omitted, the current state is read. */
+  readonly snapshot?: string | undefined;
+}
+
+/** Maximum attempts to read a list that keeps changing between pages. */
+const BEGINNINGS_MAX = 100;
+
+/**
+ * Yields a collection's pages, or nothing if the key is absent. Restarts at part 1 if a list
+ * changes between pages.
+ */
+async function* partsOf(
+  kv: Kv,
+  key: Key,
+  options: PartsOptions,
+): AsyncGenerator<{ page: Entry<string>; part: number; more: boolean }, void, void> {
+  for (let beginnings = 1;; beginnings++) {
+    let part = 0;
+    try {
+      for await (const { next, ...page } of kv.items<string>(key, { json: "text", ...options })) {
+        yield { page, part: ++part, more: next !== null };
+      }
+      return;
+    } catch (cause) {
+      const hasChanged = cause instanceof PontoonError && cause.code === "condition-failed";
+      if (!hasChanged || beginnings >= BEGINNINGS_MAX) throw cause;
+    }
+  }
+}
+
+/** Yields the export lines of a large collection. */
+export async function* linesOfParts(
+  kv: Kv,
+  { key }: Entry<unknown>,
+  options: PartsOptions,
+): AsyncGenerator<string, void, void> {
+  for await (const { page, ...place } of partsOf(kv, key, options)) {
+    yield `${
+      jsonLine({ ...entryDocument(page), value: page.value, encoding: "json", ...place })
+    }\n`;
+  }
+}
+
+/** Copies a large collection to another cluster. */
+export async function copyParts(
+  source: Kv,
+  target: Kv,
+  key: Key,
+  context: Pick<Context, "interrupted" | "timeoutMs">,
+): Promise<void> {
+  const writer = new PartsWriter(target, context);
+  for await (const { page, ...place } of partsOf(source, key, { signal: context.interrupted })) {
+    const { value: items, contentType, ttlMs } = page;
+    await writer.add({ key, items, contentType, ttlMs, ...place }, false);
+  }
+  await writer.end();
+}
+
+/** Writes large collections part by part, one collection at a time. */
+export class PartsWriter {
+  readonly #kv: Kv;
+  readonly #context: Pick<Context, "interrupted" | "timeoutMs">;
+  /** The partly written collection. */
+  #open: { readonly key: Key; readonly revision: number } | undefined;
+  /** Whether the current collection is skipped, so that its remaining parts are ignored. */
+  #isLeft = false;
+
+  constructor(kv: Kv, context: Pick<Context, "interrupted" | "timeoutMs">) {
+    this.#kv = kv;
+    this.#context = context;
+  }
+
+  /** Key of the partly written collection, if any. */
+  get openKey(): Key | undefined {
+    return this.#open?.key;
+  }
+
+  /**
+   * Writes a part. Returns false if the key already existed and is skipped. Throws `TypeError` if
+   * the part does not continue the current collection.
+   */
+  async add(given: ItemsPart, ifAbsent: boolean): Promise<boolean> {
+    const { key, items, contentType = "", part, more, ttlMs } = given;
+    const options = patience(this.#context);
+    const isFirst = part === 1;
+    if (isFirst) {
+      await this.end();
+      if (!ifAbsent) await this.#kv.delete(key, options);
+    } else if (this.#isLeft) return false;
+    else if (this.#open === undefined || latin1OfKey(this.#open.key) !== latin1OfKey(key)) {
+      throw new TypeError(`part ${part} does not follow an earlier part`);
+    }
+    const ifRevision = isFirst ? 0 : this.#open!.revision;
+    const added = await this.#kv.addItems(key, items, {
+      ...options,
+      contentType,
+      ifRevision,
+      ttlMs: isFirst && ttlMs !== undefined ? Math.max(1, ttlMs) : undefined,
+    });
+    this.#isLeft = !added.ok && isFirst;
+    this.#open = added.ok && more ? { key, revision: added.revision } : undefined;
+    if (added.ok || isFirst) return added.ok;
+    throw new PontoonError("Another client is writing to the same key", {
+      code: "condition-failed",
+      outcome: "none",
+      retryable: false,
+    });
+  }
+
+  /** Deletes a partly written collection, whose source was deleted while it was being read. */
+  async end(): Promise<void> {
+    const open = this.#open;
+    this.#open = undefined;
+    this.#isLeft = false;
+    if (open !== undefined) await this.#kv.delete(open.key, patience(this.#context));
+  }
+}

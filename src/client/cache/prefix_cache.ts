@@ -1,0 +1,315 @@
+// Client-side cache of a key prefix, with bounded staleness.
+//
+// A scan loads the cache, and periodic polls of the watch history refresh it. Each poll returns
+// every change that was committed before it was sent, which bounds the cache's age (invariant:
+// cache-age). A read goes to the cluster if the cache is too old, or is behind an index that this
+// client has already seen (invariant: cache-reads-own-writes).
+
+import type { Alarms } from "../calls/deadline_timer.ts";
+import type { Caller } from "../calls/call_executor.ts";
+import { PontoonError } from "../error.ts";
+import { poll } from "../changes.ts";
+import {
+  type Key,
+  keyOfLatin1,
+  latin1OfBound,
+  latin1OfKey,
+  latin1OfMembers,
+} from "../encoding/key.ts";
+import { PagedList, partitionOfPrefix } from "../list.ts";
+import { type RecordDocument, textEntryOf } from "../encoding/records.ts";
+import type { ServerEvent } from "../watches/sse.ts";
+import type {
+  CacheOptions,
+  Entry,
+  EntryMaybe,
+  Hooks,
+  KvCache,
+  ListOptions,
+  ListSelector,
+  ReadOptions,
+} from "../types.ts";
+import { type Ages, Contents, entryAt, type Moment } from "./cache_state.ts";
+
+const INTERVAL_MS_DEFAULT = 1000;
+const SIZE_BYTES_MAX_DEFAULT = 64 * 1024 * 1024;
+/** Maximum backoff after failed polls. */
+const BACKOFF_MS_MAX = 30_000;
+/** Timeout of one poll. */
+const POLL_TIMEOUT_MS = 10_000;
+
+export interface CopyParts {
+  readonly ages: Ages;
+  readonly alarms: Alarms;
+  readonly caller: Caller;
+  readonly hooks: Hooks;
+}
+
+/** A list page that is served from the cache. */
+export interface MemoryPage<T> {
+  readonly entries: Entry<T>[];
+  /** Last key of the page, if more keys follow. */
+  readonly last: string | undefined;
+  /** Cursor from which a watch can continue. */
+  readonly cursor: string | undefined;
+}
+
+export class MemoryCopy implements KvCache {
+  readonly #parts: CopyParts;
+  readonly #prefix: string;
+  readonly #intervalMs: number;
+  readonly #sizeBytesMax: number;
+  readonly #keepsReads: boolean;
+  readonly #stop = new AbortController();
+  readonly #onEnd: () => void;
+  #contents = new Contents();
+  #polling: Promise<void> = Promise.resolve();
+  #error: PontoonError | undefined;
+
+  private constructor(parts: CopyParts, prefix: Key, options: CacheOptions, onEnd: () => void) {
+    const { intervalMs = INTERVAL_MS_DEFAULT, maxBytes = SIZE_BYTES_MAX_DEFAULT } = options;
+    if (!(intervalMs >= 10)) {
+      throw new RangeError(`intervalMs must be at least 10: got ${intervalMs}`);
+    }
+    if (!(maxBytes > 0)) throw new RangeError(`maxBytes must be greater than 0: got ${maxBytes}`);
+    this.#parts = parts;
+    this.#prefix = latin1OfBound(prefix);
+    this.#intervalMs = intervalMs;
+    this.#sizeBytesMax = maxBytes;
+    this.#keepsReads = options.keep === "read";
+    this.#onEnd = onEnd;
+  }
+
+  /**
+   * Creates a cache and resolves when it is loaded. Rejects if the scan or the first poll fails.
+   */
+  static async make(
+    parts: CopyParts,
+    prefix: Key,
+    options: CacheOptions,
+    onEnd: () => void,
+  ): Promise<MemoryCopy> {
+    const copy = new MemoryCopy(parts, prefix, options, onEnd);
+    const signal = options.signal === undefined
+      ? copy.#stop.signal
+      : AbortSignal.any([copy.#stop.signal, options.signal]);
+    copy.#contents = await copy.#fill(signal);
+    copy.#polling = copy.#poll();
+    return copy;
+  }
+
+  get ageMs(): number {
+    return Math.max(
+      0,
+      ...[...this.#contents.known.values()].map(({ since }) => this.#parts.ages.since(since)),
+    );
+  }
+
+  get size(): number {
+    return this.#contents.held.size;
+  }
+
+  get error(): PontoonError | undefined {
+    return this.#error;
+  }
+
+  async close(): Promise<void> {
+    this.#end(undefined);
+    await this.#polling;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  // Serving reads
+
+  /** Returns the cached entry, or undefined if the read must go to the cluster. */
+  get<T>(key: Key, options: ReadOptions): EntryMaybe<T> | undefined {
+    const latin1 = latin1OfKey(key);
+    if (this.#isOver || !latin1.startsWith(this.#prefix)) return undefined;
+    if (!this.#isFresh(this.#parts.caller.routing.partitionOf(latin1), options)) return undefined;
+    const held = this.#contents.held.get(latin1);
+    if (held === undefined) {
+      return this.#keepsReads ? undefined : { key, value: null, revision: 0 };
+    }
+    return entryAt<T>(held, this.#parts.ages, options, key);
+  }
+
+  /** Returns whether a list with this selector's prefix may include keys of this cache. */
+  overlaps({ prefix = "" }: ListSelector): boolean {
+    const wanted = latin1OfBound(prefix);
+    return wanted.startsWith(this.#prefix) || this.#prefix.startsWith(wanted);
+  }
+
+  /**
+   * Returns the cached entries of a range in order, or undefined if the list must go to the
+   * cluster.
+   */
+  list<T>(selector: ListSelector, options: ListOptions): MemoryPage<T> | undefined {
+    const { prefix = "", start = "", end } = selector;
+    const within = latin1OfBound(prefix);
+    if (this.#isOver || this.#keepsReads || !within.startsWith(this.#prefix)) return undefined;
+    const only = partitionOfPrefix(this.#parts.caller.routing, within);
+    // Use the routing table, as `known` lacks partitions that have had no leader since the cache
+    // was loaded.
+    const partitions = only === undefined ? this.#parts.caller.routing.partitions : [only];
+    for (const partition of partitions) if (!this.#isFresh(partition, options)) return undefined;
+    const until = end === undefined ? undefined : latin1OfBound(end);
+    const keys = this.#contents.keysWithin(within, latin1OfBound(start), until);
+    const { limit = Infinity, reverse = false, keysOnly = false } = options;
+    const chosen = reverse
+      ? keys.slice(Math.max(0, keys.length - limit)).reverse()
+      : keys.slice(0, limit);
+    const entries: Entry<T>[] = [];
+    for (const latin1 of chosen) {
+      const entry = entryAt<T>(this.#contents.held.get(latin1)!, this.#parts.ages, options);
+      if (entry === undefined) return undefined;
+      entries.push(keysOnly ? { ...entry, value: undefined as T } : entry);
+    }
+    const last = chosen.length < keys.length ? chosen.at(-1) : undefined;
+    return { entries, last, cursor: this.#contents.cursor };
+  }
+
+  /**
+   * Stores the result of a read from the cluster, if this is a read-through cache (`keep: "read"`).
+   */
+  note(key: Key, entryOf: () => Entry, appliedIndex: number, since: Moment): void {
+    const latin1 = latin1OfKey(key);
+    if (!this.#keepsReads || this.#isOver || !latin1.startsWith(this.#prefix)) return;
+    const known = this.#contents.known.get(this.#parts.caller.routing.partitionOf(latin1));
+    // An older response may predate a change that a poll has already delivered (invariant:
+    // cache-fill-order).
+    if (known === undefined || appliedIndex < known.appliedIndex) return;
+    this.#contents.set(latin1, entryOf(), since);
+    for (const oldest of this.#contents.held.keys()) {
+      if (this.#contents.sizeBytes <= this.#sizeBytesMax) break;
+      this.#contents.delete(oldest);
+    }
+  }
+
+  get #isOver(): boolean {
+    return this.#stop.signal.aborted;
+  }
+
+  #isFresh(partition: number, { maxStalenessMs }: ReadOptions): boolean {
+    const known = this.#contents.known.get(partition);
+    if (known === undefined) return false;
+    // The cache must include everything that this client has written or read.
+    if (known.appliedIndex < this.#parts.caller.appliedAt(partition)) return false;
+    return maxStalenessMs === undefined || this.#parts.ages.since(known.since) <= maxStalenessMs;
+  }
+
+  // Loading and refreshing
+
+  async #fill(signal: AbortSignal): Promise<Contents> {
+    const contents = new Contents();
+    if (!this.#keepsReads) {
+      const since = this.#parts.ages.now();
+      const list = new PagedList(this.#parts.caller, { prefix: keyOfLatin1(this.#prefix) }, {
+        consistency: "stale",
+        json: "text",
+        signal,
+      });
+      for await (const entry of list) {
+        contents.set(latin1OfKey(entry.key), entry.long ? undefined : entry, since);
+        this.#checkSize(contents);
+      }
+      contents.cursor = list.watchCursor;
+    }
+    // The scan is not a snapshot. The first poll replays the changes that were made during it.
+    while (!await this.#update(contents, signal));
+    return contents;
+  }
+
+  #checkSize({ sizeBytes }: Contents): void {
+    if (sizeBytes <= this.#sizeBytesMax || this.#keepsReads) return;
+    throw new PontoonError(
+      `The cache exceeds maxBytes (${this.#sizeBytesMax}): use a narrower prefix or raise the limit`,
+      { code: "copy-too-large", outcome: "none", retryable: false },
+    );
+  }
+
+  /** Applies one poll to `contents`. Returns false if no partition could be read. */
+  async #update(contents: Contents, signal: AbortSignal): Promise<boolean> {
+    const since = this.#parts.ages.now();
+    const selector = { prefix: keyOfLatin1(this.#prefix) };
+    const options = { keysOnly: this.#keepsReads, timeoutMs: POLL_TIMEOUT_MS, signal };
+    const { events, cursor, applied } = await poll(
+      this.#parts.caller,
+      selector,
+      contents.cursor,
+      options,
+    );
+    for (const event of events) this.#apply(contents, event, since);
+    this.#checkSize(contents);
+    contents.cursor = cursor;
+    for (const [partition, appliedIndex] of Object.entries(applied)) {
+      contents.known.set(Number(partition), { appliedIndex, since });
+    }
+    return Object.keys(applied).length > 0;
+  }
+
+  #apply(contents: Contents, { event, data }: ServerEvent, since: Moment): void {
+    if (event !== "put" && event !== "delete" && event !== "expire") return;
+    const document = JSON.parse(data) as RecordDocument & { readonly long?: boolean };
+    const latin1 = latin1OfMembers(document);
+    if (event !== "put" || this.#keepsReads) return contents.delete(latin1);
+    contents.set(latin1, document.long ? undefined : textEntryOf(data), since);
+  }
+
+  async #poll(): Promise<void> {
+    const { alarms, hooks } = this.#parts;
+    const { signal } = this.#stop;
+    let failures = 0;
+    while (!signal.aborted) {
+      const waitMs = Math.min(BACKOFF_MS_MAX, this.#intervalMs * 2 ** Math.min(failures, 10));
+      await alarms.sleep(Math.max(this.#intervalMs, waitMs), signal).catch(() => {});
+      if (signal.aborted) return;
+      try {
+        await this.#update(this.#contents, signal);
+        failures = 0;
+      } catch (error) {
+        if (signal.aborted) return;
+        failures++;
+        const isGone = error instanceof PontoonError && error.code === "history-gone";
+        hooks.log?.(
+          "info",
+          isGone ? "watch history expired; reloading cache" : "failed to refresh cache",
+          {
+            error: String(error),
+          },
+        );
+        if (isGone) failures = await this.#renew(signal) ? 0 : failures;
+        else if (error instanceof PontoonError && !error.retryable) return this.#end(error);
+      }
+    }
+  }
+
+  /**
+   * Reloads the cache, and returns whether that succeeded. Until then the old contents serve the
+   * reads whose staleness bound allows it.
+   */
+  async #renew(signal: AbortSignal): Promise<boolean> {
+    try {
+      this.#contents = await this.#fill(signal);
+      return true;
+    } catch (error) {
+      if (error instanceof PontoonError && !error.retryable) this.#end(error);
+      return false;
+    }
+  }
+
+  #end(error: PontoonError | undefined): void {
+    if (this.#isOver) return;
+    this.#error = error;
+    if (error !== undefined) {
+      this.#parts.hooks.log?.("warn", "cache closed after an error; reads now go to the cluster", {
+        error: String(error),
+      });
+    }
+    this.#stop.abort();
+    this.#contents = new Contents();
+    this.#onEnd();
+  }
+}

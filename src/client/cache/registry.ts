@@ -1,0 +1,112 @@
+// Registry of a client's caches. Routes stale reads to a cache that can serve them, or to the
+// cluster.
+
+import { selectSnapshot } from "../validate_options.ts";
+import { base64UrlOfLatin1, latin1OfBase64Url } from "../encoding/base64.ts";
+import { type Key, keyOfLatin1 } from "../encoding/key.ts";
+import { textEntryOf } from "../encoding/records.ts";
+import type {
+  Entry,
+  EntryMaybe,
+  KvList,
+  ListOptions,
+  ListPage,
+  ListSelector,
+  ReadOptions,
+} from "../types.ts";
+import type { Answer } from "../calls/retry_policy.ts";
+import { Ages } from "./cache_state.ts";
+import type { MemoryCopy, MemoryPage } from "./prefix_cache.ts";
+
+/** Prefix of a list cursor that a cache issued. The last key follows, in base64url. */
+const CURSOR_MARK = "key:";
+
+export class Copies {
+  readonly all: Set<MemoryCopy> = new Set();
+  readonly ages: Ages;
+
+  constructor(ages: Ages = new Ages()) {
+    this.ages = ages;
+  }
+
+  /**
+   * Serves a stale read from a cache if possible. Otherwise calls `ask` and offers the response to
+   * the read-through caches.
+   */
+  async get<T>(
+    key: Key,
+    options: ReadOptions,
+    ask: () => Promise<Answer>,
+    entryOf: (answer: Answer) => EntryMaybe<T>,
+  ): Promise<EntryMaybe<T>> {
+    for (const copy of this.all) {
+      const entry = copy.get<T>(key, options);
+      if (entry !== undefined) return entry;
+    }
+    const since = this.ages.now();
+    const answer = await ask();
+    if (answer.status === 200) {
+      for (const copy of this.all) {
+        copy.note(
+          key,
+          () => textEntryOf(answer.text),
+          answer.applied,
+          since,
+        );
+      }
+    }
+    return entryOf(answer);
+  }
+
+  /**
+   * Serves a list from a cache if possible. Otherwise calls `ask`, passing whether a cache overlaps
+   * the list.
+   */
+  list<T>(
+    selector: ListSelector,
+    options: ListOptions,
+    ask: (selector: ListSelector, options: ListOptions, isCopied: boolean) => KvList<T>,
+  ): KvList<T> {
+    const { cursor, ...fresh } = options;
+    const isOwn = cursor?.startsWith(CURSOR_MARK) === true;
+    const own = isOwn ? after(selector, cursor, options.reverse === true) : selector;
+    const rest: ListOptions = isOwn ? fresh : options;
+    if (rest.consistency === "stale" && (rest.cursor ?? selectSnapshot(rest)) === undefined) {
+      for (const copy of this.all) {
+        const page = copy.list<T>(own, rest);
+        if (page !== undefined) return new MemoryList(page);
+      }
+    }
+    return ask(own, rest, [...this.all].some((copy) => copy.overlaps(own)));
+  }
+}
+
+/** Narrows a selector to the keys that remain after a cache's cursor. */
+function after(selector: ListSelector, cursor: string, reverse: boolean): ListSelector {
+  const last = latin1OfBase64Url(cursor.slice(CURSOR_MARK.length));
+  // Appending a zero byte gives the smallest key after `last`.
+  return reverse
+    ? { ...selector, end: keyOfLatin1(last) }
+    : { ...selector, start: keyOfLatin1(`${last}\0`) };
+}
+
+class MemoryList<T> implements KvList<T> {
+  readonly #page: MemoryPage<T>;
+
+  constructor(page: MemoryPage<T>) {
+    this.#page = page;
+  }
+
+  get watchCursor(): string | undefined {
+    return this.#page.cursor;
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<Entry<T>, void, void> {
+    yield* this.#page.entries;
+  }
+
+  async *pages(): AsyncGenerator<ListPage<T>, void, void> {
+    const { entries, last } = this.#page;
+    yield { entries, cursor: last === undefined ? null : CURSOR_MARK + base64UrlOfLatin1(last) };
+  }
+}

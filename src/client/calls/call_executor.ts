@@ -1,0 +1,464 @@
+// Retry loop of the SDK. Executes a call by sending attempts to one node after another until it
+// gets a definitive response or reaches its deadline.
+//
+// 1. Acquire an in-flight permit and, for a session write, a sequence number.
+// 2. Choose a node: the partition's leader if it is known, otherwise the nearest replica.
+// 3. Send an attempt and classify the response (`retry_policy.ts`).
+// 4. Return a definitive response or throw a permanent error. Otherwise update the routing table,
+//    back off and continue at step 2.
+//
+// Every attempt of a write carries the same session sequence number or idempotency key, so the
+// write is applied at most once. A reported outcome covers all attempts: once one of them may have
+// been applied, the outcome stays `unknown` (invariant: outcome-per-call).
+
+import { refuseMisnamed } from "../validate_options.ts";
+import { CallOutcome } from "../call_outcome.ts";
+import { type Call, type CallRequest, isWrite, mayTravel } from "./call.ts";
+import { PontoonError } from "../error.ts";
+import { checkedTimeoutMs, closedError, failed, givenUp, isTooLate } from "./failures.ts";
+import type { MapKeeper } from "./map_refresher.ts";
+import type { NodePool, PooledNode } from "./node_pool.ts";
+import { firstAnswer } from "./hedge.ts";
+import { type Routing, UNKNOWN_PARTITION } from "./routing.ts";
+import { Sender, type SenderParts } from "./sender.ts";
+import type { CallOptions } from "../types.ts";
+import { NeverSent, reasonOf, wasNeverSent } from "./connect_errors.ts";
+import { type Answer, rejectsEveryCopy, type Verdict, verdictOf } from "./retry_policy.ts";
+
+export interface CallerParts extends SenderParts {
+  readonly keeper: MapKeeper;
+  readonly pool: NodePool;
+  readonly routing: Routing;
+  readonly timeoutMs: number;
+  readonly hedgeAfterMs: number | undefined;
+  /** Returns whether a response or an error may be that of a silent resend by `fetch`. */
+  readonly mayResend: () => boolean;
+}
+
+const BACKOFF_MS_MIN = 10;
+const BACKOFF_MS_MAX = 1000;
+/** Number of leader redirects per call that are followed without backoff. */
+const HOPS_MAX = 3;
+/**
+ * Number of internal server errors per call that are retried. A repeated one is a bug, not an
+ * outage.
+ */
+const FAULTS_MAX = 2;
+/** Maximum concurrency of `callEach`, which is enough for a few batches per node. */
+const EACH_MAX = 2048;
+
+const NO_OPTIONS: CallOptions = {};
+const NO_NODES: ReadonlySet<PooledNode> = new Set();
+
+interface Target {
+  node: PooledNode;
+  /** Whether the node may forward the call. */
+  readonly forward: boolean;
+  /** Additional replicas for a hedged read. */
+  readonly hedged: readonly PooledNode[];
+}
+const NOT_HEDGED: readonly PooledNode[] = [];
+
+const asItIs = (answer: Answer): Answer => answer;
+
+/** Returns every partition that a write may change. */
+function partitionsOf({ partition, partitions }: CallRequest): readonly number[] {
+  return partitions ?? [partition ?? UNKNOWN_PARTITION];
+}
+
+export class Caller {
+  readonly routing: Routing;
+  readonly #parts: CallerParts;
+  readonly #sender: Sender;
+  /** Highest applied index seen per partition. Stale reads must not return older state. */
+  readonly #applied = new Map<number, number>();
+  #closed = false;
+  /** Number of calls and call groups that `close` waits for. `#idle` runs when it drops to zero. */
+  #underWay = 0;
+  #idle = () => {};
+
+  constructor(parts: CallerParts) {
+    this.routing = parts.routing;
+    this.#parts = parts;
+    this.#sender = new Sender(parts, this.#applied);
+  }
+
+  /** Rejects new calls, and resolves when the calls in flight have finished. */
+  async close(): Promise<void> {
+    this.#closed = true;
+    if (this.#underWay > 0) await new Promise<void>((resolve) => this.#idle = resolve);
+    await this.#sender.close();
+  }
+
+  #ended(): void {
+    if (--this.#underWay === 0) this.#idle();
+  }
+
+  /** Returns the deadline of a call with these options. Throws `TypeError` or `RangeError`. */
+  deadlineOf(options: CallOptions, startedMs = performance.now()): number {
+    refuseMisnamed(options);
+    return startedMs + checkedTimeoutMs(options.timeoutMs ?? this.#parts.timeoutMs);
+  }
+
+  /** Returns a definitive response: 2xx, 404 for a missing key, or 412. Throws `PontoonError`. */
+  call(request: CallRequest, options: CallOptions = NO_OPTIONS): Promise<Answer> {
+    return this.ask(() => request, options, asItIs);
+  }
+
+  /**
+   * Works like `call`, but builds the request with `make`, which may throw, and decodes the
+   * response with `read`.
+   */
+  ask<T>(
+    make: () => CallRequest,
+    options: CallOptions,
+    read: (answer: Answer) => T,
+  ): Promise<T> {
+    return this.#closed ? Promise.reject(closedError()) : this.#run(make, options, read);
+  }
+
+  /** Sends many calls concurrently, and returns a response or an error for each. */
+  callEach(
+    requests: readonly CallRequest[],
+    options: CallOptions = NO_OPTIONS,
+  ): Promise<(Answer | PontoonError)[]> {
+    return this.runRounds((callEach) => callEach(requests, options));
+  }
+
+  /** Runs several rounds of calls as one operation: `close` waits for all of them and rejects none. */
+  async runRounds<T>(rounds: (callEach: Caller["callEach"]) => Promise<T>): Promise<T> {
+    if (this.#closed) throw closedError();
+    this.#underWay++;
+    try {
+      return await rounds((requests, options = NO_OPTIONS) => this.#runEach(requests, options));
+    } finally {
+      this.#ended();
+    }
+  }
+
+  async #runEach(
+    requests: readonly CallRequest[],
+    options: CallOptions,
+  ): Promise<(Answer | PontoonError)[]> {
+    const deadlineMs = this.deadlineOf(options);
+    const { signal } = options;
+    const results: (Answer | PontoonError)[] = [];
+    let next = 0;
+    const work = async () => {
+      while (next < requests.length) {
+        const place = next++;
+        const request = requests[place];
+        const isCounted = !(this.#parts.routing.takesCalls && mayTravel(request));
+        const timeoutMs = Math.max(1, deadlineMs - performance.now());
+        try {
+          results[place] = await this.#run(() => request, { signal, timeoutMs }, asItIs, isCounted);
+        } catch (error) {
+          if (!(error instanceof PontoonError)) throw error;
+          results[place] = error;
+        }
+      }
+    };
+    await Promise.all(Array.from({ length: Math.min(EACH_MAX, requests.length) }, work));
+    return results;
+  }
+
+  async #run<T>(
+    make: () => CallRequest,
+    options: CallOptions,
+    read: (answer: Answer) => T,
+    isCounted?: boolean,
+  ): Promise<T> {
+    const call = this.#begin(make(), options, isCounted);
+    try {
+      if (!this.#enter(call)) await this.#waitToEnter(call);
+      for (;;) {
+        if (isTooLate(call) || call.signal?.aborted) throw givenUp(call);
+        const target = this.#choose(call);
+        let answer: Answer | undefined;
+        try {
+          answer = await this.#ask(call, target);
+          if (this.#isDecided(call, target.node, answer)) return read(answer);
+        } catch (cause) {
+          if (cause instanceof PontoonError) {
+            // Without a response, this is an abort reason, whose outcome describes another call.
+            if (answer === undefined && isWrite(call.request)) call.outcome.recordEffect();
+            throw cause;
+          }
+          // A response that cannot be parsed, such as a proxy's error page, counts as lost.
+          this.#noAnswer(call, target, cause);
+        }
+        await this.#pause(call);
+      }
+    } catch (cause) {
+      const error = call.outcome.report(cause);
+      if (error instanceof PontoonError) call.error = error;
+      throw error;
+    } finally {
+      this.#end(call);
+    }
+  }
+
+  #begin(
+    request: CallRequest,
+    options: CallOptions,
+    isCounted = request.waitMs === undefined,
+  ): Call {
+    const { keeper, routing } = this.#parts;
+    const startedMs = performance.now();
+    const deadlineMs = this.deadlineOf(options, startedMs);
+    const isQuick = routing.takesCalls;
+    keeper.touch(startedMs);
+    if (isCounted) this.#underWay++;
+    return {
+      request,
+      startedMs,
+      deadlineMs,
+      signal: options.signal,
+      isQuick,
+      travels: isQuick && mayTravel(request),
+      isCounted,
+      nowMs: startedMs,
+      tried: NO_NODES,
+      place: undefined,
+      ticket: undefined,
+      attempts: 0,
+      waitMs: 0,
+      outcome: new CallOutcome(),
+      hops: 0,
+      faults: 0,
+      timeouts: 0,
+      lastError: undefined,
+      error: undefined,
+    };
+  }
+
+  #end(call: Call): void {
+    const { hooks, limiter, session } = this.#parts;
+    const { request, startedMs, place, ticket, attempts, error, isCounted } = call;
+    if (ticket !== undefined) session.close(ticket);
+    if (place !== undefined) limiter.leave(place);
+    if (isCounted) this.#ended();
+    if (hooks.onCall === undefined) return;
+    const { method, route } = request;
+    hooks.onCall({ method, route, attempts, durationMs: performance.now() - startedMs, error });
+  }
+
+  /**
+   * Tries to acquire an in-flight permit and, for a session write, a sequence number. Returns false
+   * if either is unavailable.
+   */
+  #enter(call: Call): boolean {
+    const { limiter, session } = this.#parts;
+    if (call.isCounted) {
+      call.place ??= limiter.tryEnter(call.nowMs, call.travels);
+      if (call.place === undefined) return false;
+    }
+    if (call.request.kind !== "session") return true;
+    call.ticket = session.tryOpen(...partitionsOf(call.request));
+    return call.ticket !== undefined;
+  }
+
+  async #waitToEnter(call: Call): Promise<void> {
+    const { limiter, session } = this.#parts;
+    const { deadlineMs, signal } = call;
+    if (call.isCounted && call.place === undefined) {
+      call.place = await limiter.wait(deadlineMs, signal, call.travels);
+      call.nowMs = performance.now();
+      if (call.place === undefined) throw givenUp(call);
+    }
+    while (!this.#enter(call)) {
+      if (call.nowMs >= deadlineMs || signal?.aborted) throw givenUp(call);
+      await session.whenMoved(partitionsOf(call.request), deadlineMs);
+      call.nowMs = performance.now();
+    }
+  }
+
+  #choose({ request, tried, nowMs }: Call): Target {
+    const { pool, routing, keeper } = this.#parts;
+    const { partition, kind } = request;
+    if (partition === undefined) {
+      const node = kind === "once" ? pool.surest(nowMs, tried) : pool.nearest([], nowMs, tried);
+      return { node, forward: true, hedged: NOT_HEDGED };
+    }
+    const replicas = routing.replicasOf(partition);
+    if (kind === "stale") {
+      const node = pool.nearest(replicas, nowMs, tried, true);
+      const hedged = this.#parts.hedgeAfterMs === undefined
+        ? NOT_HEDGED
+        : replicas.filter((other) => other !== node && pool.isUsable(other, nowMs)).slice(0, 1);
+      return { node, forward: true, hedged };
+    }
+    const leader = routing.leaderOf(partition);
+    if (leader !== undefined && pool.isUsable(leader, nowMs)) {
+      return { node: leader, forward: request.forward === true, hedged: NOT_HEDGED };
+    }
+    if (leader === undefined) keeper.hint();
+    // A replica knows the leader better than this client does, and may be able to reach it when
+    // this client cannot.
+    return { node: pool.nearest(replicas, nowMs, tried), forward: true, hedged: NOT_HEDGED };
+  }
+
+  #ask(call: Call, target: Target): Promise<Answer> {
+    const { node, forward, hedged } = target;
+    return hedged.length === 0
+      ? this.#sender.send(call, node, forward, call.signal, call.nowMs)
+      : this.#askSeveral(call, target);
+  }
+
+  /**
+   * Performs a hedged read: queries the replicas `hedgeAfterMs` apart and returns the first
+   * response. A retryable rejection moves on to the next replica, and is returned only if no
+   * replica does better. Sets `target.node` to the node that responded.
+   */
+  async #askSeveral(call: Call, target: Target): Promise<Answer> {
+    const { alarms, hedgeAfterMs } = this.#parts;
+    const nodes = [target.node, ...target.hedged];
+    let refusal: Answer | undefined;
+    const askOne = async (node: PooledNode, signal: AbortSignal) => {
+      let answer: Answer;
+      try {
+        answer = await this.#sender.send(call, node, true, signal, performance.now());
+      } catch (error) {
+        if (!signal.aborted) this.#lostNode(call, node);
+        throw error;
+      }
+      target.node = node;
+      if (verdictOf(answer, false).kind !== "retry") return answer;
+      refusal = answer;
+      throw new Error("rejected");
+    };
+    try {
+      return await firstAnswer(nodes, hedgeAfterMs!, alarms, askOne, call.signal);
+    } catch (error) {
+      if (refusal === undefined || call.signal?.aborted) throw error;
+      return refusal;
+    }
+  }
+
+  /**
+   * Handles an attempt without a response. A write counts as possibly applied unless it was
+   * provably never sent. Throws if the call must not be retried.
+   */
+  #noAnswer(call: Call, { node, hedged }: Target, cause: unknown): void {
+    const { request, signal } = call;
+    // An abort reason can be any error, including another request's connection failure.
+    const isAbortReason = signal?.aborted === true && cause === signal.reason;
+    // If `fetch` may resend, a connection failure can be that of the second copy.
+    const isUnsent = !isAbortReason &&
+      (this.#parts.mayResend() ? cause instanceof NeverSent : wasNeverSent(cause));
+    if (isWrite(request) && !isUnsent) call.outcome.recordEffect();
+    if (signal?.aborted) throw givenUp(call);
+    const message = `${node.url} did not respond: ${reasonOf(cause)}`;
+    call.lastError = new Error(message, { cause });
+    if (request.kind === "once" && !isUnsent) throw failed(call, "connection", message);
+    call.timeouts++;
+    call.waitMs = 0;
+    if (hedged.length === 0) this.#lostNode(call, node);
+  }
+
+  /**
+   * Returns whether the response is definitive, and otherwise prepares the retry. Throws a
+   * permanent error.
+   */
+  #isDecided(call: Call, node: PooledNode, answer: Answer): boolean {
+    const { request } = call;
+    const verdict = request.judge?.(answer) ?? verdictOf(answer, isWrite(request));
+    if (verdict.kind !== "decided") {
+      call.waitMs = this.#learn(call, node, verdict);
+      return false;
+    }
+    // Parse a write's response here, where a failure still leads to a retry and has an outcome.
+    if (isWrite(request)) void answer.document;
+    if (request.partition !== undefined) this.noteApplied(request.partition, answer.applied);
+    return true;
+  }
+
+  /**
+   * Updates the routing state from an error response and returns the value for `call.waitMs`.
+   * Throws a permanent error.
+   */
+  #learn(call: Call, node: PooledNode, verdict: Exclude<Verdict, { kind: "decided" }>): number {
+    const { routing, pool, keeper } = this.#parts;
+    const { partition } = call.request;
+    const { error } = verdict;
+    call.lastError = error;
+    if (isWrite(call.request) && this.#parts.mayResend() && !rejectsEveryCopy(error)) {
+      call.outcome.recordEffect();
+    }
+    if (error.outcome === "unknown") {
+      call.outcome.recordEffect();
+      if (call.request.kind === "once") throw error;
+    }
+    switch (verdict.kind) {
+      case "refused":
+        throw error;
+      case "elsewhere":
+        if (partition !== undefined) {
+          routing.setLeader(partition, pool.at(pool.urlOf(verdict.leader)));
+        }
+        keeper.hint(verdict.epoch);
+        return ++call.hops <= HOPS_MAX ? -1 : 0;
+      case "retry":
+        if (verdict.where === "faulty" && ++call.faults > FAULTS_MAX) {
+          throw failed(call, error.code, error.message);
+        }
+        // With jitter, the earliest retry is after half of the requested delay.
+        if (verdict.waitMs / 2 > call.deadlineMs - performance.now()) throw givenUp(call);
+        if (verdict.where === "same") return verdict.waitMs;
+        if (error.code === "stopping") node.failed(performance.now(), 1000);
+        this.#passOver(call, node);
+        return 0;
+    }
+  }
+
+  #lostNode(call: Call, node: PooledNode): void {
+    // Do not mark a node as down if it has served other calls: only this partition may lack a
+    // quorum.
+    if (!node.hasAnsweredSince(call.nowMs)) node.failed(performance.now());
+    this.#passOver(call, node);
+  }
+
+  /** Steers the next attempt away from `node`. */
+  #passOver(call: Call, node: PooledNode): void {
+    const { routing, keeper } = this.#parts;
+    const { partition } = call.request;
+    call.tried = new Set([...call.tried, node]);
+    if (partition !== undefined && routing.leaderOf(partition) === node) {
+      routing.setLeader(partition, undefined);
+    }
+    keeper.hint();
+  }
+
+  /**
+   * Waits before the next attempt, using exponential backoff with jitter, capped at the deadline.
+   */
+  async #pause(call: Call): Promise<void> {
+    const ceilingMs = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** Math.min(call.attempts, 10));
+    const backoffMs = Math.max(call.waitMs, ceilingMs) * (0.5 + Math.random() / 2);
+    const pauseMs = Math.min(backoffMs, call.deadlineMs - performance.now());
+    if (call.waitMs >= 0 && pauseMs > 0) {
+      await this.#parts.alarms.sleep(pauseMs, call.signal).catch(() => {});
+    }
+    call.nowMs = performance.now();
+  }
+
+  /** Returns the highest applied index that this client has seen for the partition, or 0. */
+  appliedAt(partition: number): number {
+    return this.#applied.get(partition) ?? 0;
+  }
+
+  /** Calls `noteApplied` for each partition in the `applied` field of a response. */
+  noteAllApplied(applied: Readonly<Record<string, number>>): void {
+    for (const [partition, index] of Object.entries(applied)) {
+      this.noteApplied(Number(partition), index);
+    }
+  }
+
+  /**
+   * Records that the client has seen `partition` at this index, so that later stale reads are at
+   * least as new.
+   */
+  noteApplied(partition: number, applied: number): void {
+    if (applied > (this.#applied.get(partition) ?? 0)) this.#applied.set(partition, applied);
+  }
+}

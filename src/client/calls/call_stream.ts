@@ -1,0 +1,136 @@
+// Long-lived duplex `POST /calls` stream that multiplexes batches to one node. It carries calls
+// only after the node has responded, because a buffering proxy would hold the request until it
+// ends.
+
+import { type Carried, LineReader, type LineReceiver } from "./batch_framing.ts";
+import { StreamedPost } from "./duplex_post.ts";
+
+/** Time limit for the node's first response. */
+const OPENING_MS_MAX = 5000;
+/**
+ * Idle time after which the stream is replaced, since a proxy or NAT may have dropped the
+ * connection.
+ */
+const IDLE_MS_MAX = 10_000;
+/** A timeout closes the stream if nothing has been received for this long. */
+const SILENCE_MS_MAX = 2000;
+
+interface SentLine {
+  readonly receiver: LineReceiver;
+  left: number;
+}
+
+export class OpenRequest {
+  readonly #post: StreamedPost;
+  readonly #url: string;
+  readonly #lines = new Map<number, SentLine>();
+  /** Batches that wait for the socket to drain, by batch number. */
+  readonly #unwritten = new Map<number, string>();
+  #lastLine = 0;
+  #isFull = false;
+  #isRetired = false;
+  #isOver = false;
+  /** Whether the node has responded, so that batches can be sent. */
+  wasReady = false;
+  /** Time at which data last arrived, or a batch was sent on the idle stream. */
+  #aliveMs: number;
+
+  /** Opens the stream. Throws if `authorization` is not a valid header value. */
+  constructor(url: string, authorization: string | undefined, nowMs: number) {
+    this.#url = url;
+    this.#aliveMs = nowMs;
+    const lines = new LineReader((text) => this.#read(text));
+    this.#post = new StreamedPost(url, authorization, {
+      received: (bytes) => {
+        this.#aliveMs = performance.now();
+        lines.push(bytes);
+      },
+      drained: () => this.#writeOn(),
+      ended: (error) => this.#end(error),
+    });
+  }
+
+  get isReady(): boolean {
+    return this.wasReady && !this.#isOver;
+  }
+
+  /** Returns whether the stream is usable or may still become usable. */
+  isAlive(nowMs: number): boolean {
+    const quietMs = nowMs - this.#aliveMs;
+    if (!this.wasReady) return !this.#isOver && quietMs <= OPENING_MS_MAX;
+    return !this.#isOver && (this.#lines.size > 0 || quietMs <= IDLE_MS_MAX);
+  }
+
+  /** Closes the stream once its pending batches have finished. */
+  retire(): void {
+    this.#isRetired = true;
+    if (this.#lines.size === 0) this.#end();
+  }
+
+  carry(line: string, count: number, receiver: LineReceiver): Carried {
+    const number = ++this.#lastLine;
+    if (this.#lines.size === 0) {
+      this.#post.wake();
+      this.#aliveMs = performance.now();
+    }
+    this.#lines.set(number, { receiver, left: count });
+    this.#unwritten.set(number, `{"line":${number},${line}\n`);
+    this.#writeOn(this.#isFull);
+    return { abandon: (isLate) => this.#abandon(number, isLate) };
+  }
+
+  /** Writes queued batches until the socket signals backpressure. */
+  #writeOn(isFull = false): void {
+    this.#isFull = isFull;
+    for (const [number, text] of this.#unwritten) {
+      if (this.#isFull) return;
+      this.#unwritten.delete(number);
+      this.#isFull = !this.#post.write(text);
+    }
+  }
+
+  #abandon(number: number, isLate: boolean): void {
+    this.#unwritten.delete(number);
+    const isSilent = isLate && performance.now() - this.#aliveMs > SILENCE_MS_MAX;
+    if (!this.#lines.has(number)) return;
+    this.#forget(number);
+    if (isSilent) this.#end(new Error(`${this.#url} stopped responding`));
+  }
+
+  #forget(number: number): void {
+    this.#lines.delete(number);
+    if (this.#lines.size > 0) return;
+    this.#post.rest();
+    if (this.#isRetired) this.#end();
+  }
+
+  #read(text: string): void {
+    const { line: number, answers } = JSON.parse(text);
+    this.wasReady = true;
+    const line = this.#lines.get(number);
+    if (line === undefined) return;
+    line.left -= answers.length;
+    if (line.left === 0) this.#forget(number);
+    line.receiver.answered(answers, text);
+  }
+
+  /**
+   * Closes the stream and fails its pending batches, which may have been applied (invariant:
+   * lost-stream-is-unknown).
+   */
+  #end(error: Error = new Error(`${this.#url} closed the connection`)): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.#post.destroy();
+    const lines = [...this.#lines.values()];
+    this.#lines.clear();
+    this.#unwritten.clear();
+    for (const { receiver } of lines) receiver.lost(error);
+  }
+
+  /** Closes the stream, and resolves when the socket is closed. */
+  close(): Promise<void> {
+    this.#end();
+    return this.#post.closed;
+  }
+}

@@ -1,0 +1,85 @@
+// Multiplexes all of a client's deadlines onto one timer, which runs only while a deadline is
+// pending. A timer per request would cost more than the rest of the client's bookkeeping.
+
+import { onAbort } from "./on_abort.ts";
+import { Row, Standing } from "./intrusive_list.ts";
+
+/**
+ * Maximum timer delay. It bounds how long the timer keeps the process alive after a cancellation.
+ */
+const STEP_MS_MAX = 100;
+
+/** A pending deadline. `atMs` is on the `performance.now()` clock. */
+export class Alarm extends Standing {
+  readonly atMs: number;
+  readonly ring: () => void;
+
+  constructor(atMs: number, ring: () => void) {
+    super();
+    this.atMs = atMs;
+    this.ring = ring;
+  }
+}
+
+/** Set of deadlines. Each callback runs once, at its deadline, unless it is cancelled first. */
+export class Alarms {
+  readonly #pending = new Row<Alarm>();
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  #timerAtMs = Infinity;
+
+  set(atMs: number, ring: () => void): Alarm {
+    const alarm = new Alarm(atMs, ring);
+    this.#pending.add(alarm);
+    if (atMs < this.#timerAtMs) this.#schedule(atMs);
+    return alarm;
+  }
+
+  cancel(alarm: Alarm): void {
+    // Leave the timer running, as another call usually follows. It stops at its next step if idle.
+    this.#pending.remove(alarm);
+  }
+
+  /**
+   * Resolves after `durationMs`, or rejects with the signal's reason if the signal aborts first.
+   */
+  sleep(durationMs: number, signal?: AbortSignal): Promise<void> {
+    return new Promise((resolve, reject) => {
+      if (signal?.aborted) return reject(signal.reason);
+      const alarm = this.set(performance.now() + durationMs, () => {
+        forget?.();
+        resolve();
+      });
+      const forget = signal && onAbort(signal, () => {
+        this.cancel(alarm);
+        reject(signal.reason);
+      });
+    });
+  }
+
+  /** Stops the timer immediately if no deadline is pending. */
+  rest(): void {
+    if (this.#pending.first !== undefined) return;
+    clearTimeout(this.#timer);
+    this.#timerAtMs = Infinity;
+  }
+
+  #schedule(atMs: number): void {
+    clearTimeout(this.#timer);
+    const nowMs = performance.now();
+    const delayMs = Math.min(Math.max(0, atMs - nowMs), STEP_MS_MAX);
+    this.#timerAtMs = nowMs + delayMs;
+    this.#timer = setTimeout(() => this.#step(), delayMs);
+  }
+
+  #step(): void {
+    this.#timerAtMs = Infinity;
+    const nowMs = performance.now();
+    let nextMs = Infinity;
+    for (const alarm of this.#pending.all()) {
+      if (alarm.atMs > nowMs) nextMs = Math.min(nextMs, alarm.atMs);
+      // An earlier callback in this loop may have cancelled the alarm.
+      else if (this.#pending.remove(alarm)) alarm.ring();
+    }
+    if (nextMs < this.#timerAtMs) this.#schedule(nextMs);
+  }
+}

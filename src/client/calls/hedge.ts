@@ -1,0 +1,55 @@
+// Hedged requests. Sends a request to each candidate in turn, after a delay or as soon as the
+// previous one fails, and uses the first response. Only safe for reads.
+
+import type { Alarms } from "./deadline_timer.ts";
+import { onAbort } from "./on_abort.ts";
+
+/**
+ * Returns the first successful result of `ask(candidate, signal)` and aborts the other requests.
+ * Aborting `signal` aborts all of them. Rejects with the last error if every candidate fails.
+ */
+export function firstAnswer<Candidate, Answer>(
+  candidates: readonly Candidate[],
+  staggerMs: number,
+  alarms: Alarms,
+  ask: (candidate: Candidate, signal: AbortSignal) => Promise<Answer>,
+  signal?: AbortSignal,
+): Promise<Answer> {
+  return new Promise((resolve, reject) => {
+    const controllers: AbortController[] = [];
+    let next = 0;
+    let failed = 0;
+    let alarm: ReturnType<Alarms["set"]> | undefined;
+    const end = () => {
+      if (alarm !== undefined) alarms.cancel(alarm);
+      next = candidates.length;
+      forget?.();
+    };
+    const abort = () => {
+      end();
+      for (const controller of controllers) controller.abort(signal?.reason);
+      reject(signal?.reason);
+    };
+    const start = () => {
+      if (alarm !== undefined) alarms.cancel(alarm);
+      alarm = undefined;
+      if (next === candidates.length) return;
+      const controller = new AbortController();
+      controllers.push(controller);
+      ask(candidates[next++], controller.signal).then((answer) => {
+        end();
+        for (const other of controllers) if (other !== controller) other.abort();
+        resolve(answer);
+      }, (error) => {
+        if (++failed === candidates.length) {
+          end();
+          reject(error);
+        } else start();
+      });
+      if (next < candidates.length) alarm = alarms.set(performance.now() + staggerMs, start);
+    };
+    if (signal?.aborted) return reject(signal.reason);
+    const forget = signal && onAbort(signal, abort);
+    start();
+  });
+}

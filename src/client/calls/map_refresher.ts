@@ -1,0 +1,139 @@
+// Refreshes the client's cluster map: on connect, when a response suggests that it is stale, and
+// periodically while the client is in use. At most one refresh is in flight.
+
+import type { Alarms } from "./deadline_timer.ts";
+import { attempt } from "./attempt.ts";
+import { PontoonError } from "../error.ts";
+import type { NodePool, PooledNode } from "./node_pool.ts";
+import { firstAnswer } from "./hedge.ts";
+import type { ClusterDocument, Routing } from "./routing.ts";
+import type { Hooks } from "../types.ts";
+import { reasonOf } from "./connect_errors.ts";
+import { errorOf } from "./retry_policy.ts";
+
+/** Delay after which the request for the map is also sent to the next node. */
+const STAGGER_MS = 200;
+const ASK_TIMEOUT_MS = 2000;
+/** Minimum interval between refreshes. Hints within it are ignored. */
+const REFRESH_INTERVAL_MS_MIN = 100;
+/** Age at which the next call triggers a refresh. */
+const REFRESH_AFTER_MS = 5_000;
+
+interface KeeperParts {
+  readonly alarms: Alarms;
+  readonly fetch: typeof fetch;
+  readonly hooks: Hooks;
+  readonly pool: NodePool;
+  readonly routing: Routing;
+}
+
+export class MapKeeper {
+  readonly #parts: KeeperParts;
+  #underWay: Promise<void> | undefined;
+  readonly #probes = new Map<PooledNode, Promise<void>>();
+  readonly #stop = new AbortController();
+  #askedMs = -Infinity;
+  #closed = false;
+
+  constructor(parts: KeeperParts) {
+    this.#parts = parts;
+  }
+
+  /** Fetches the map, or joins the refresh in flight. Rejects if no node returns a map. */
+  refresh(signal?: AbortSignal): Promise<void> {
+    this.#askedMs = performance.now();
+    return this.#underWay ??= this.#refresh(signal).finally(() => this.#underWay = undefined);
+  }
+
+  /**
+   * Starts a background refresh, because `epoch` is newer than the map or a node failed. Never
+   * throws.
+   */
+  hint(epoch = Infinity): void {
+    if (this.#closed || epoch <= this.#parts.routing.epoch || this.#underWay !== undefined) return;
+    if (performance.now() - this.#askedMs < REFRESH_INTERVAL_MS_MIN) return;
+    this.refresh().catch((error) =>
+      this.#parts.hooks.log?.("debug", "failed to refresh cluster map", { error: String(error) })
+    );
+  }
+
+  /** Refreshes the map in the background if it is old. Runs at the start of every call. */
+  touch(nowMs: number): void {
+    if (nowMs - this.#askedMs > REFRESH_AFTER_MS) this.hint();
+  }
+
+  /** Stops refreshing, and resolves when no request is in flight. */
+  async close(): Promise<void> {
+    this.#closed = true;
+    this.#stop.abort();
+    await this.#underWay?.catch(() => {});
+    await Promise.all(this.#probes.values());
+  }
+
+  async #refresh(signal?: AbortSignal): Promise<void> {
+    const nodes = this.#parts.pool.candidates(performance.now());
+    const document = await firstAnswer(
+      nodes,
+      STAGGER_MS,
+      this.#parts.alarms,
+      (node, stop) => this.#ask(node, stop),
+      signal,
+    );
+    const isNew = this.#parts.routing.adopt(document);
+    for (const node of this.#parts.pool.unproven()) this.#probe(node);
+    if (!isNew) return;
+    const { epoch, members } = this.#parts.routing;
+    this.#parts.hooks.onMap?.({ epoch, members });
+    this.#parts.hooks.log?.("info", "cluster map updated", { epoch, members: members.length });
+  }
+
+  /** Checks whether the member is reachable from this client. */
+  #probe(node: PooledNode): void {
+    if (this.#closed || this.#probes.has(node)) return;
+    const probe = this.#ask(node, this.#stop.signal).then(() => {}, (error) => {
+      const details = { url: node.url, error: String(error) };
+      this.#parts.hooks.log?.("info", "member is unreachable from this client", details);
+    }).finally(() => this.#probes.delete(node));
+    this.#probes.set(node, probe);
+  }
+
+  async #ask(node: PooledNode, signal: AbortSignal): Promise<ClusterDocument> {
+    const startedMs = performance.now();
+    try {
+      const answer = await attempt(this.#parts.fetch, this.#parts.alarms, `${node.url}/cluster`, {
+        method: "GET",
+        headers: {},
+        body: undefined,
+        deadlineMs: startedMs + ASK_TIMEOUT_MS,
+        signal,
+      });
+      if (answer.status !== 200) throw errorOf(answer, false);
+      const document = answer.document as ClusterDocument;
+      if (!Array.isArray(document.members) || !Array.isArray(document.routing)) {
+        throw new TypeError(
+          `${node.url}/cluster did not return a cluster map: is it a Pontoon node?`,
+        );
+      }
+      if (document.routing.length === 0) {
+        throw new TypeError(
+          `${node.url} has no cluster map yet: it is starting or has not joined a cluster`,
+        );
+      }
+      this.#parts.pool.noteCluster(node, document.clusterId);
+      const nowMs = performance.now();
+      node.answered(nowMs - startedMs, nowMs);
+      return document;
+    } catch (error) {
+      if (!signal.aborted) {
+        node.failed(performance.now());
+        this.#parts.pool.noteCluster(node, undefined);
+      }
+      if (
+        error instanceof PontoonError || error instanceof TypeError && error.cause === undefined
+      ) {
+        throw error;
+      }
+      throw new Error(`${node.url} did not respond: ${reasonOf(error)}`, { cause: error });
+    }
+  }
+}

@@ -1,0 +1,38 @@
+// Long poll that waits for a waiter to reach the head of its queue. The node removes the waiter if
+// the client disconnects during the poll (invariant: waiter-ends-with-connection).
+
+import type { Caller } from "../calls/call_executor.ts";
+import { linePrefix } from "../../base/lock_keys.ts";
+import type { Revision } from "../types.ts";
+
+/** Duration of one long poll. */
+const WAIT_MS = 10_000;
+
+/**
+ * Result of a poll: `front` if the waiter is at the head, `waiting` if it must poll again, and
+ * `unable` if the cluster's feature level does not support long polls.
+ */
+export type TurnAnswer = "front" | "waiting" | "unable";
+
+/** Waits for up to `WAIT_MS` until the waiter with this fencing token is at the head. */
+export async function askTurn(
+  caller: Caller,
+  kind: string,
+  name: string,
+  token: Revision,
+  signal: AbortSignal,
+): Promise<TurnAnswer> {
+  if (!caller.routing.takesCalls) return "unable";
+  const route = `/${kind}/wait`;
+  const answer = await caller.call({
+    method: "POST",
+    route,
+    target: route,
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify({ name, token, wait: WAIT_MS / 1000, leave: true }),
+    partition: caller.routing.partitionOf(linePrefix(kind, name)),
+    kind: "read",
+    waitMs: WAIT_MS,
+  }, { signal, timeoutMs: 2 * WAIT_MS });
+  return (answer.document as { front: boolean }).front ? "front" : "waiting";
+}

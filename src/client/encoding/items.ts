@@ -1,0 +1,101 @@
+// Paginated reads of, and additions to, Redis collections of any size. Each page is itself a
+// collection of the same type.
+
+import { selectSnapshot } from "../validate_options.ts";
+import type { Caller } from "../calls/call_executor.ts";
+import { PontoonError } from "../error.ts";
+import { type Key, keyTarget, latin1OfKey, withQuery } from "./key.ts";
+import { conditionHeaders } from "../calls/key_requests.ts";
+import { readEntry, type RecordDocument, setResultOf, ttlText } from "./records.ts";
+import type { CallOptions, Conflict, Entry, JsonOptions, Revision, SetResult } from "../types.ts";
+
+/** Options for {@linkcode Kv.items}. */
+export interface ItemsOptions extends CallOptions, JsonOptions {
+  /** Number of items per page, from 1 to 10,000 (the default). */
+  readonly pageSize?: number;
+  /** Cursor at which to resume: the `next` field of an earlier page. */
+  readonly after?: string;
+  /** Snapshot to read from: the `snapshot` of a list. */
+  readonly snapshot?: string;
+  /** Alias of `snapshot`. Passing both throws `TypeError`. */
+  readonly moment?: string;
+}
+
+/** One page of a collection. `value` has the same JSON format as the complete collection. */
+export interface ItemsPage<T = unknown> extends Entry<T> {
+  /** Cursor of the next page, or null on the last page. */
+  readonly next: string | null;
+}
+
+export interface AddItemsOptions extends CallOptions {
+  /**
+   * Collection type: `application/x-redis-TYPE+json`, where TYPE is `hash`, `list`, `set`, `zset`
+   * or `stream`.
+   */
+  readonly contentType: string;
+  /** Expected revision of the key, or 0 if the key must not exist yet. */
+  readonly ifRevision: Revision;
+  /** TTL, which applies if the key is created. */
+  readonly ttlMs?: number;
+}
+
+/** Yields the pages of a collection, or nothing if the key does not exist. */
+export async function* pagesOf<T>(
+  caller: Caller,
+  key: Key,
+  options: ItemsOptions,
+): AsyncGenerator<ItemsPage<T>, void, void> {
+  const latin1 = latin1OfKey(key);
+  const { pageSize = 10_000, after } = options;
+  const moment = selectSnapshot(options);
+  for (let next: string | null = after ?? ""; next !== null;) {
+    const answer = await caller.call({
+      method: "GET",
+      route: "/key",
+      target: withQuery(keyTarget(latin1), [
+        ["limit", String(pageSize)],
+        ["after", next],
+        ["moment", moment],
+      ]),
+      partition: caller.routing.partitionOf(latin1),
+      kind: "read",
+    }, options);
+    if (answer.status === 404) return;
+    if (answer.status === 412) {
+      throw new PontoonError(
+        "Cannot continue: the list changed since the previous page. Read it again",
+        {
+          code: "condition-failed",
+          outcome: "none",
+          retryable: false,
+          status: answer.status,
+        },
+      );
+    }
+    const document = answer.document as RecordDocument & { readonly next: string | null };
+    next = document.next;
+    yield { ...readEntry<T>(() => answer.text, document, options, key), next };
+  }
+}
+
+/** Implements {@linkcode Kv.addItems}. */
+export async function addItems(
+  caller: Caller,
+  key: Key,
+  items: unknown,
+  options: AddItemsOptions,
+): Promise<SetResult | Conflict> {
+  const latin1 = latin1OfKey(key);
+  const answer = await caller.call({
+    method: "POST",
+    route: "/key/items",
+    target: withQuery(keyTarget(latin1, "/items"), [["ttl", ttlText(options.ttlMs)]]),
+    headers: { "content-type": options.contentType, ...conditionHeaders(options) },
+    body: typeof items === "string" || items instanceof Uint8Array
+      ? items as Uint8Array<ArrayBuffer>
+      : JSON.stringify(items),
+    partition: caller.routing.partitionOf(latin1),
+    kind: "session",
+  }, options);
+  return setResultOf(answer);
+}

@@ -1,0 +1,123 @@
+// Health checks for conditions that are not faults: drains, replica moves, clock skew, distant
+// members, mixed versions and small clusters. All are pure functions.
+
+import { type Finding, sinceLast } from "./finding.ts";
+import type { DashboardView } from "./view.ts";
+import { bytes, counted, duration, list, way } from "./format.ts";
+
+/** Clock offset at which a notice is shown. */
+const CLOCK_ERROR_MS = 1_000;
+/** Round-trip time that noticeably slows writes. It is a tenth of the election timeout. */
+const FAR_MS = 50;
+
+// Operations in progress.
+
+export function leavingMembers(view: DashboardView): Finding[] {
+  return view.members.filter(({ state }) => state !== "active").map((member): Finding => {
+    const { name, state, replicas } = member;
+    if (state === "drained") {
+      return {
+        tone: "note",
+        what: `${name} is drained: it holds no replicas.`,
+        doing: "It can be stopped, removed or reactivated.",
+        members: [name],
+      };
+    }
+    const verb = state === "leaving" ? "being removed" : "being drained";
+    return {
+      tone: "busy",
+      what: `${name} is ${verb}: ${counted(replicas, "replica")} remaining.`,
+      forMs: sinceLast(view, state, [name]),
+      doing: `They are moving to other nodes while all requests are served.${blockedText(view)}`,
+      members: [name],
+    };
+  });
+}
+
+function blockedText({ plan }: DashboardView): string {
+  const reason = plan?.blocked[0]?.reason;
+  return reason === undefined ? "" : ` Blocked: ${reason}.`;
+}
+
+export function movesUnderWay(view: DashboardView): Finding[] {
+  const { moves, plan } = view;
+  if (moves.length === 0) return [];
+  const waiting = plan?.waiting ?? 0;
+  const [{ partition, to, from, behind, empty, sentBytes, sizeBytes }] = moves;
+  const progress = sizeBytes !== undefined && sentBytes !== undefined
+    ? `${bytes(sentBytes)} of ${bytes(sizeBytes)} sent.`
+    : empty
+    ? "Its leader is preparing a snapshot."
+    : behind !== undefined && behind > 0
+    ? `${counted(behind, "entry", "entries")} remaining.`
+    : "";
+  return [{
+    tone: "busy",
+    what: moves.length === 1
+      ? `Partition ${partition} is moving ${way({ to, from })}.`
+      : `${counted(moves.length, "partition")} are moving.`,
+    doing: [
+      moves.length === 1 ? progress : "",
+      waiting === 0 ? "" : `${counted(waiting, "more step")} ${waiting === 1 ? "waits" : "wait"}.`,
+      "All requests are still served.",
+    ].filter((part) => part !== "").join(" "),
+    partitions: moves.map((move) => move.partition),
+  }];
+}
+
+// Informational notices.
+
+export function wrongClocks(view: DashboardView): Finding[] {
+  return view.members.flatMap((member): Finding[] => {
+    const { name, clockErrorMs } = member;
+    if (clockErrorMs === undefined || Math.abs(clockErrorMs) < CLOCK_ERROR_MS) return [];
+    return [{
+      tone: "note",
+      what: `The clock of ${name} is ${duration(Math.abs(clockErrorMs))} ${
+        clockErrorMs > 0 ? "ahead" : "behind"
+      }.`,
+      doing: "Data is unaffected and nothing expires early, but its log timestamps are wrong.",
+      members: [name],
+    }];
+  });
+}
+
+export function farMembers({ members }: DashboardView): Finding[] {
+  const far = members.filter(({ distanceMs = 0 }) => distanceMs >= FAR_MS);
+  if (far.length === 0) return [];
+  const names = far.map(({ name }) => name);
+  const farthestMs = Math.max(...far.map(({ distanceMs }) => distanceMs!));
+  return [{
+    tone: "note",
+    what: `${list(names)} ${far.length === 1 ? "is" : "are"} far from this node: ${
+      duration(farthestMs)
+    } round trip.`,
+    doing:
+      "Writes and elections that need a distant voter are slower. Keep the voters in one region, " +
+      "and use client-side caches for reads elsewhere.",
+    members: names,
+  }];
+}
+
+export function versionsApart({ members }: DashboardView): Finding[] {
+  const versions = [...new Set(members.flatMap(({ version }) => version ?? []))].sort();
+  if (versions.length < 2) return [];
+  return [{
+    tone: "note",
+    what: `The nodes run different versions: ${list(versions)}.`,
+    doing: "Adjacent versions are compatible during a rolling upgrade.",
+  }];
+}
+
+export function fewNodes(view: DashboardView): Finding[] {
+  if (view.members.length === 0 || view.members.length > 2) return [];
+  return [{
+    tone: "note",
+    what: view.members.length === 1
+      ? "The cluster has only one node."
+      : "The cluster has only two nodes.",
+    doing: view.members.length === 1
+      ? "Data is not replicated. Three nodes tolerate one failure."
+      : "Both are needed for a quorum. Three nodes tolerate one failure.",
+  }];
+}

@@ -1,0 +1,157 @@
+/** @jsxRuntime automatic */
+/** @jsxImportSource hono/jsx/dom */
+/// <reference lib="dom" />
+// The dashboard's admin actions (transfer, move, drain, remove, activate and add), and the
+// confirmation step that explains an action before it runs.
+
+import type { Child } from "hono/jsx";
+import { useState } from "hono/jsx/dom";
+import type { DashboardView, MemberRow } from "../view.ts";
+import { counted } from "../format.ts";
+import { errorText, post } from "./client.ts";
+
+/** An admin action and the request that performs it. */
+export interface Verb {
+  readonly label: string;
+  /** Description of the effect, shown before the operator confirms. */
+  readonly meaning: string;
+  readonly confirm: string;
+  readonly danger?: boolean;
+  readonly path: string;
+  readonly document: unknown;
+}
+
+export function transferVerb(partition: number, from: string | undefined, to: string): Verb {
+  return {
+    label: to,
+    meaning:
+      `${to} takes over the leadership of partition ${partition}${
+        from === undefined ? "" : ` from ${from}`
+      }. ` + "Requests pause briefly; no data is lost. Leader balancing may move it back later.",
+    confirm: `Transfer to ${to}`,
+    path: `/cluster/partitions/${partition}/transfer`,
+    document: { to },
+  };
+}
+
+export function moveVerb(partition: number, from: string, to: string): Verb {
+  return {
+    label: to,
+    meaning:
+      `${to} gets a replica of partition ${partition}. Once it has caught up and is a voter, ${from}’s ` +
+      "replica is removed. All requests are still served.",
+    confirm: "Move the replica",
+    path: `/cluster/partitions/${partition}/move`,
+    document: { from, to },
+  };
+}
+
+export function memberVerbs(view: DashboardView, member: MemberRow): Verb[] {
+  const { name, replicas, leads, state } = member;
+  const path = "/cluster/members";
+  const others = view.members.filter((one) => one !== member && one.state === "active").length;
+  const away = `${counted(replicas, "replica")}${
+    leads === 0 ? "" : ` and ${counted(leads, "leadership")}`
+  }`;
+  const narrow = others < 3
+    ? ` Only ${counted(others, "other node")} ${
+      others === 1 ? "is" : "are"
+    } active, so partitions will have fewer replicas, or the operation will be blocked.`
+    : "";
+  const drain: Verb = {
+    label: "Drain",
+    meaning: `Its ${away} move to other nodes. ${name} remains a member and can then be stopped. ` +
+      `All requests are still served, and the drain can be undone at any time.${narrow}`,
+    confirm: `Drain ${name}`,
+    path,
+    document: { action: "drain", node: name },
+  };
+  const remove: Verb = {
+    label: "Remove",
+    meaning: `Its ${away} move to other nodes, and then ${name} is removed from the cluster. ` +
+      `All requests are still served.${narrow}`,
+    confirm: `Remove ${name}`,
+    danger: true,
+    path,
+    document: { action: "remove", node: name },
+  };
+  const activate: Verb = {
+    label: "Reactivate",
+    meaning: `${name} can hold replicas again and gradually receives its share.`,
+    confirm: `Reactivate ${name}`,
+    path,
+    document: { action: "activate", node: name },
+  };
+  if (state === "active") return [drain, remove];
+  return state === "leaving" ? [activate] : [activate, remove];
+}
+
+export function addVerb(peer: string): Verb {
+  return {
+    label: "Add",
+    meaning:
+      `The node with peer address ${peer} becomes a member and receives its share of replicas. ` +
+      "It must be running, use the same secret, and not belong to a cluster yet.",
+    confirm: "Add the node",
+    path: "/cluster/members",
+    document: { action: "add", peer },
+  };
+}
+
+/** Asks for confirmation, sends the request and displays any error. */
+export function Confirm(props: { verb: Verb; onBack: () => void; onDone: () => void }) {
+  const { verb } = props;
+  const [busy, setBusy] = useState(false);
+  const [failure, setFailure] = useState("");
+  const run = async () => {
+    setBusy(true);
+    setFailure("");
+    try {
+      await post(verb.path, verb.document);
+      props.onDone();
+    } catch (error) {
+      setFailure(errorText(error));
+      setBusy(false);
+    }
+  };
+  return (
+    <div class="confirm">
+      <p>{verb.meaning}</p>
+      {failure === "" ? null : <p class="failure" role="alert">Error: {failure}</p>}
+      <div class="actions">
+        <button type="button" onClick={props.onBack} disabled={busy}>Back</button>
+        <button
+          type="button"
+          class={verb.danger ? "danger" : "primary"}
+          onClick={run}
+          disabled={busy}
+          autofocus
+        >
+          {busy ? "Sending…" : verb.confirm}
+        </button>
+      </div>
+    </div>
+  );
+}
+
+/** A row with one button per action. */
+export function VerbList(
+  props: { title: Child; verbs: readonly Verb[]; onPick: (verb: Verb) => void },
+) {
+  if (props.verbs.length === 0) return null;
+  return (
+    <div class="verbs">
+      <span class="dim">{props.title}</span>
+      {props.verbs.map((verb) => (
+        <button
+          type="button"
+          key={verb.confirm + verb.label}
+          class={verb.danger ? "danger-text" : ""}
+          onClick={() => props.onPick(verb)}
+        >
+          {verb.label}
+        </button>
+      ))}
+    </div>
+  );
+}

@@ -1,0 +1,150 @@
+// Fast path for single-key GET, PUT and DELETE calls in a `POST /calls` batch. It behaves like
+// `KeyRoutes`, but creates no `Request` and `Response`, which would cost more than the operation.
+
+import { Slab } from "../../base/codec.ts";
+import type { Operation } from "../../node/metrics.ts";
+import type {
+  Failure,
+  NodeService,
+  ReadAnswer,
+  RequestOptions,
+  WriteAnswer,
+} from "../../node/service.ts";
+import type { DeleteCommand, Idempotency, Key, PutCommand } from "../../store/types.ts";
+import { clusterMark } from "../cluster_id_suffix.ts";
+import { quickFingerprint } from "../idempotency.ts";
+import { writeDocument } from "../keys/key_responses.ts";
+import {
+  deleteIdentity,
+  GET_PARAMETERS,
+  KEY_PARAMETERS,
+  parseTarget,
+  PUT_PARAMETERS,
+  putIdentity,
+} from "../keys/key_request.ts";
+import { ttlMsOf } from "../keys/ttl.ts";
+import { failureExtras } from "../problem.ts";
+import { writeCondition } from "../request_headers.ts";
+import type { CallGate } from "../route_context.ts";
+import { consistencyOf } from "../staleness.ts";
+import { recordJson, storedContentType, TEXT_TYPE } from "../value_format.ts";
+import { ALONE, type Call, type CallAnswer, type CallParts, problemAnswer } from "./call.ts";
+
+/**
+ * Largest value returned in a batch. A larger value would delay other results, so the client must
+ * fetch it with a separate request.
+ */
+const VALUE_SIZE_BYTES_MAX = 64 * 1024;
+/** Headers that the fast path supports. A call with any other header takes the general path. */
+const READ_HEADERS: ReadonlySet<string> = new Set(["pontoon-min-applied"]);
+const WRITE_HEADERS: ReadonlySet<string> = new Set(["content-type", "if-match", "if-none-match"]);
+const NO_BYTES = new Uint8Array();
+const slab = new Slab();
+
+/** A single-key call in flight. */
+export interface KeyCall {
+  readonly key: Key;
+  /** Operation label for the request metrics. */
+  readonly operation: Operation;
+  /** The call's result. Rejects only on an internal error. */
+  readonly answer: Promise<CallAnswer>;
+}
+
+/**
+ * Starts a call on the fast path, or returns undefined if it needs the general path. `sessionId` is
+ * empty if the batch has no session. Throws `RequestError`.
+ */
+export function beginKeyCall(
+  { host, gate, client }: CallParts,
+  sessionId: string,
+  call: Call,
+  forward: RequestOptions["forward"],
+): KeyCall | undefined {
+  const { service, digest } = host;
+  const { method, place, headersGiven } = call;
+  const heeded = method === "GET" ? READ_HEADERS : WRITE_HEADERS;
+  for (const name in headersGiven) if (!heeded.has(name)) return undefined;
+  const options = { forward, timeoutMs: call.timeoutMs, client };
+  if (method === "GET") return beginGet(service, gate, call, options);
+  if (place === undefined || sessionId === "") return undefined;
+  const command = method === "PUT"
+    ? putOf(service, call)
+    : method === "DELETE" && call.body === undefined
+    ? deleteOf(service, call)
+    : undefined;
+  if (command === undefined || !gate.isFree("write", command.key)) return undefined;
+  const { key, kind } = command;
+  const fingerprint = kind === "put"
+    ? quickFingerprint(digest, putIdentity(command), command.value)
+    : quickFingerprint(digest, deleteIdentity(command), NO_BYTES);
+  const idempotency: Idempotency = { kind: "session", sessionId, ...place, fingerprint };
+  const answer = service.write(command, idempotency, options).then((one) => writeAnswer(one, key));
+  return { key, operation: kind, answer };
+}
+
+function beginGet(
+  service: NodeService,
+  gate: CallGate,
+  { path, query, headers }: Call,
+  options: RequestOptions,
+): KeyCall | undefined {
+  const { key, parameters } = parseTarget(path, query, GET_PARAMETERS);
+  const isPlain = query === "" ||
+    !["raw", "limit", "after", "snapshot", "moment"].some((name) => parameters.has(name));
+  if (!isPlain || !gate.isFree("read", key)) return undefined;
+  const bounds = consistencyOf(parameters, headers?.minApplied);
+  const answer = bounds === undefined
+    ? service.read(key, options)
+    : service.readStale(key, bounds, options);
+  return { key, operation: "get", answer: answer.then(readAnswer) };
+}
+
+function deleteOf(service: NodeService, { path, query, headers }: Call): DeleteCommand {
+  const { key } = parseTarget(path, query, KEY_PARAMETERS);
+  const condition = headers && writeCondition(headers, false, clusterMark(service));
+  return { kind: "delete", key, condition };
+}
+
+function putOf(
+  service: NodeService,
+  { path, query, headers, body = "" }: Call,
+): PutCommand & { readonly value: Uint8Array } | undefined {
+  const { key, parameters } = parseTarget(path, query, PUT_PARAMETERS);
+  const condition = headers && writeCondition(headers, true, clusterMark(service));
+  const ttlMs = ttlMsOf(parameters.get("ttl"));
+  const value = typeof body === "string" ? slab.utf8(body) : body;
+  if (value.length > service.valueSizeBytesMax) return undefined;
+  // A string body is always valid UTF-8, so the content type needs no detection.
+  const contentType = headers === undefined && typeof body === "string"
+    ? TEXT_TYPE
+    : storedContentType(headers?.contentType ?? null, value);
+  return { kind: "put", key, value, contentType, condition, ttlMs };
+}
+
+function readAnswer(answer: ReadAnswer | Failure): CallAnswer {
+  if (!answer.ok) return failureAnswer(answer);
+  const { record, appliedIndex, timeMs } = answer;
+  if (record === undefined) {
+    return problemAnswer("not-found", "There is no such key", undefined, appliedIndex);
+  }
+  const { value } = record;
+  // Compressed values count as large.
+  if (typeof value !== "string" || value.length > VALUE_SIZE_BYTES_MAX) return ALONE;
+  return { status: 200, applied: appliedIndex, text: recordJson(record, timeMs) };
+}
+
+function writeAnswer(answer: WriteAnswer | Failure, key: string): CallAnswer {
+  if (!answer.ok) return failureAnswer(answer);
+  const { applied } = answer;
+  const { appliedIndex } = applied;
+  const document = writeDocument(applied, key);
+  if ("code" in document) {
+    const { code, detail, members } = document;
+    return problemAnswer(code, detail, { members }, appliedIndex);
+  }
+  return { status: document.isCreated ? 201 : 200, applied: appliedIndex, text: document.text };
+}
+
+function failureAnswer(failure: Failure): CallAnswer {
+  return problemAnswer(failure.code, failure.detail, failureExtras(failure));
+}

@@ -1,0 +1,263 @@
+// Routes for named locks and leader elections: `POST /lock` and `POST /election`, each with
+// `/renew`, `/wait`, `/release` and `/holder`. `lock_service.ts` implements the algorithm.
+
+import { z } from "@hono/zod-openapi";
+import { linePrefix, placePrefix } from "../../base/lock_keys.ts";
+import { KEY_SIZE_BYTES_MAX, REQUEST_TIMEOUT_MS_MAX, TTL_MS_MAX } from "../../base/limits.ts";
+import type { Failure, WriteAnswer } from "../../node/service.ts";
+import type { Key } from "../../store/types.ts";
+import { type DocumentRequest, schemaRoute } from "../openapi/schema_route.ts";
+import { idempotencyOf } from "../idempotency.ts";
+import { storedValueOf } from "../json_fields.ts";
+import { refusedWrite } from "../keys/key_responses.ts";
+import { json, KeyedHeaders, problemResponse } from "../keys/openapi_keys.ts";
+import { failureResponse, problem, RequestError } from "../problem.ts";
+import { requestOptionsOf } from "../request_headers.ts";
+import type { RouteHost } from "../route.ts";
+import { storedMembers, ttlLeftMs } from "../value_format.ts";
+import { type Holder, Lines } from "./lock_service.ts";
+
+const Name = z.string().min(1).max(255).openapi({
+  description: "Name of the lock or election. Any string.",
+});
+const Token = z.int().min(1).openapi({
+  description: "Fencing token. It is greater than the token of every earlier holder.",
+});
+const Seconds = z.number().min(0.5).max(TTL_MS_MAX / 1000);
+
+const AcquireSchema = z.strictObject({
+  name: Name,
+  ttl: Seconds.default(10).openapi({
+    description: "Seconds until the lock expires unless it is renewed.",
+  }),
+  wait: z.number().min(0).max(REQUEST_TIMEOUT_MS_MAX / 1000).default(0).openapi({
+    description: "Seconds to wait in the queue if another client holds the lock.",
+  }),
+  value: z.unknown().optional().openapi({
+    description: "JSON value that other clients can read with /holder.",
+  }),
+});
+const HolderSchema = z.strictObject({ name: Name });
+const TokenSchema = z.strictObject({ name: Name, token: Token });
+const TurnSchema = z.strictObject({
+  // The queue entry already exists, so the name only has to fit in a key.
+  name: z.string().min(1).max(KEY_SIZE_BYTES_MAX),
+  token: Token,
+  wait: z.number().min(0).max(REQUEST_TIMEOUT_MS_MAX / 1000).default(0).openapi({
+    description: "Seconds to wait to reach the head of the queue.",
+  }),
+  leave: z.boolean().default(false).openapi({
+    description: "Whether to leave the queue if the client disconnects while waiting.",
+  }),
+});
+const FrontSchema = z.object({
+  front: z.boolean().openapi({ description: "Whether the waiter is at the head of the queue." }),
+}).openapi("Turn");
+const HeldSchema = z.object({
+  name: Name,
+  token: Token,
+  ttlMs: z.int(),
+  guard: z.object({ prefix: z.string(), exists: z.literal(true) }).openapi({
+    description:
+      "Condition that is true while the lock is held. Use it in the `if` of transactions on keys with the same {tag}.",
+  }),
+}).openapi("Held");
+const ReleasedSchema = z.object({
+  released: z.boolean().openapi({
+    description: "False if the lock had already expired or been released.",
+  }),
+});
+const ShownSchema = z.object({
+  name: Name,
+  token: Token,
+  ttlMs: z.int(),
+  value: z.unknown(),
+}).openapi("Holder");
+
+const common = {
+  400: problemResponse("The request is malformed."),
+  415: problemResponse("The body is not application/json."),
+  421: problemResponse(
+    "Another node is the leader, and Pontoon-Forward: never forbids forwarding.",
+  ),
+  429: problemResponse("The partition has too many leases, or its idempotency table is full."),
+  503: problemResponse("The request was not applied."),
+  504: problemResponse(
+    "The outcome is unknown. A queue entry that was created expires with its TTL.",
+  ),
+};
+
+/** Returns the key prefix for a named lock, election or rate limit. Throws `RequestError`. */
+export function prefixOf(kind: string, name: string): Key {
+  if (name.isWellFormed()) return linePrefix(kind, name);
+  throw new RequestError("invalid-body", "name contains an unpaired surrogate");
+}
+
+/** Creates the routes for locks or for elections. */
+export function lineRoutes(
+  kind: "lock" | "election",
+  { service, scope, clock, digest, requestTimeoutMs }: RouteHost,
+) {
+  const lines = new Lines(service, clock, scope);
+  const path = `/${kind}`;
+  /** Returns a request's options and idempotency, and a function that renders its failures. */
+  const asked = (route: string, { headers, body, client }: DocumentRequest) => {
+    const options = { ...requestOptionsOf(headers, requestTimeoutMs), client };
+    const identity = { method: "POST", route, key: "", details: [], contentType: "" };
+    return {
+      options,
+      idempotency: () => idempotencyOf(headers, digest, identity, body),
+      refused: (answer: WriteAnswer | Failure) =>
+        answer.ok
+          ? refusedWrite(answer.applied)
+          : failureResponse(answer, route, options.forward === "redirect"),
+    };
+  };
+  const held = (name: string, token: number, ttlMs: number) => {
+    const guard = { prefix: placePrefix(linePrefix(kind, name), token), exists: true };
+    return Response.json({ name, token, ttlMs, guard });
+  };
+
+  const acquire = schemaRoute(
+    {
+      description:
+        "Waiting clients are served in FIFO order. Only the fencing token provides safety: a resource " +
+        "that rejects tokens lower than the highest it has seen is protected from a paused holder.",
+      responses: {
+        ...common,
+        200: json("The lock is held for `ttlMs` from this response.", HeldSchema),
+        409: problemResponse(
+          "locked: another client holds the lock. `token` and `ttlMs` describe that holder.",
+        ),
+      },
+    },
+    AcquireSchema,
+    KeyedHeaders,
+    async ({ name, ttl, wait, value = null }, request) => {
+      const { options, idempotency, refused } = asked(path, request);
+      const prefix = prefixOf(kind, name);
+      const ttlMs = Math.round(ttl * 1000);
+      const stored = storedValueOf({ json: value }, prefix, service.valueSizeBytesMax);
+      const place = { ...stored, ttlMs, waitMs: Math.round(wait * 1000) };
+      const acquired = await lines.acquire(prefix, place, idempotency(), options);
+      if ("ok" in acquired) return refused(acquired);
+      switch (acquired.kind) {
+        case "held":
+          return held(name, acquired.token, acquired.ttlMs);
+        case "lost":
+          return problem(
+            "no-lease",
+            "The queue entry expired or was removed while the request was waiting",
+          );
+        case "refused":
+          return refused(acquired.answer);
+        case "locked": {
+          const members = acquired.holder && holderMembers(acquired.holder);
+          return problem("locked", "Another client holds the lock", { members });
+        }
+      }
+    },
+  );
+
+  const renew = schemaRoute(
+    {
+      responses: {
+        ...common,
+        200: json("Done.", HeldSchema),
+        409: problemResponse(
+          "no-lease: the lock expired or was released, and another client may hold it.",
+        ),
+      },
+    },
+    TokenSchema,
+    KeyedHeaders,
+    async ({ name, token }, request) => {
+      const { options, idempotency, refused } = asked(`${path}/renew`, request);
+      const answer = await lines.renew(
+        { prefix: prefixOf(kind, name), token, options },
+        idempotency(),
+      );
+      const result = answer.ok ? answer.applied.result : undefined;
+      if (result?.kind !== "txn") return refused(answer);
+      const [lease] = result.results;
+      return lease?.kind === "lease"
+        ? held(name, token, lease.ttlMs)
+        : problem("no-lease", "Cannot renew the lock: its key was deleted");
+    },
+  );
+
+  const wait = schemaRoute(
+    {
+      description:
+        "Waits on a queue entry that was created by a transaction, as in the SDK. The entry is not renewed.",
+      responses: {
+        ...common,
+        200: json("The waiter reached the head of the queue, or the wait timed out.", FrontSchema),
+        409: problemResponse("no-lease: the queue entry expired or was removed."),
+      },
+    },
+    TurnSchema,
+    KeyedHeaders,
+    async ({ name, token, wait, leave }, request) => {
+      const { options, refused } = asked(`${path}/wait`, request);
+      const standing = { prefix: prefixOf(kind, name), token, options };
+      const turn = await lines[leave ? "turnOrLeave" : "turn"](standing, wait * 1000);
+      if ("ok" in turn) return refused(turn);
+      return turn.kind === "lost"
+        ? problem("no-lease", "The queue entry expired or was removed")
+        : Response.json({ front: turn.kind === "front" });
+    },
+  );
+
+  const release = schemaRoute(
+    {
+      responses: {
+        ...common,
+        200: json("Released. The next waiter, if any, now holds the lock.", ReleasedSchema),
+      },
+    },
+    TokenSchema,
+    KeyedHeaders,
+    async ({ name, token }, request) => {
+      const { options, idempotency, refused } = asked(`${path}/release`, request);
+      const answer = await lines.release(
+        { prefix: prefixOf(kind, name), token, options },
+        idempotency(),
+      );
+      const result = answer.ok ? answer.applied.result : undefined;
+      const [dropped] = result?.kind === "txn" ? result.results : [];
+      return dropped?.kind === "dropped"
+        ? Response.json({ released: dropped.dropped })
+        : refused(answer);
+    },
+  );
+
+  const holder = schemaRoute(
+    {
+      responses: {
+        ...common,
+        200: json("The current holder.", ShownSchema),
+        404: problemResponse("There is no holder."),
+      },
+    },
+    HolderSchema,
+    KeyedHeaders,
+    async ({ name }, request) => {
+      const { options, refused } = asked(`${path}/holder`, request);
+      const found = await lines.holder(prefixOf(kind, name), options);
+      if (found === undefined) return problem("not-found", "There is no holder");
+      if ("ok" in found) return refused(found);
+      const { record } = found;
+      const value = storedMembers(record.value, record.contentType);
+      const { token, ttlMs } = holderMembers(found);
+      const body = `{"name":${JSON.stringify(name)},"token":${token},"ttlMs":${ttlMs},${value}}`;
+      return new Response(body, { headers: { "content-type": "application/json" } });
+    },
+  );
+  return { acquire, renew, wait, release, holder };
+}
+
+function holderMembers({ record, timeMs }: Holder): { token: number; ttlMs: number } {
+  const { createRevision: token, expiresAtMs = timeMs } = record;
+  return { token, ttlMs: ttlLeftMs(expiresAtMs, timeMs) };
+}

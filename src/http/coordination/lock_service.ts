@@ -1,0 +1,342 @@
+// Server-side FIFO lock recipe, as in ZooKeeper and etcd, for locks and elections over plain HTTP.
+//
+// 1. Enqueue: one transaction grants a lease and creates a leased key under the lock's prefix (see
+//    `base/lock_keys.ts`). Its revision is both the lease ID and the fencing token.
+// 2. Wait: the waiter watches only the nearest entry ahead of it, and renews its own lease.
+// 3. Hold: the entry with the lowest creation revision holds the lock.
+// 4. Release: revoking the lease deletes the entry, as does lease expiry.
+//
+// A waiter whose client disconnects is removed, so it never becomes the holder.
+
+import type { Scope } from "../../auth/mod.ts";
+import { prefixEnd } from "../../base/bytes.ts";
+import type { Revision } from "../../base/ids.ts";
+import { placePrefix } from "../../base/lock_keys.ts";
+import { SCAN_ANSWER_SIZE_BYTES_MAX, SCAN_LIMIT_MAX } from "../../base/limits.ts";
+import { failure } from "../../node/errors.ts";
+import { RequestOutcome } from "../../node/request_outcome.ts";
+import type {
+  Failure,
+  NodeService,
+  PageAnswer,
+  RequestOptions,
+  StaleBounds,
+  WriteAnswer,
+} from "../../node/service.ts";
+import type { Clock } from "../../platform/ports.ts";
+import { type PageQuery, WHOLE_REVISION } from "../../store/mod.ts";
+import type { Idempotency, Key, RecordView, TxnCommand, TxnOperation } from "../../store/types.ts";
+
+/** Lease renewals per TTL while a client waits, which leaves slack for one late renewal. */
+const RENEWALS = 3;
+/** Page size when searching backwards for the preceding queue entry. */
+const NEAREST = 8;
+const STOPPING = failure(
+  "stopping",
+  "none",
+  "this node is stopping: continue waiting on another node",
+);
+const GONE = failure(
+  "unavailable",
+  "none",
+  "the client disconnected and its queue entry was removed",
+);
+
+export interface LinePlace {
+  readonly value: Uint8Array;
+  readonly contentType: string;
+  readonly ttlMs: number;
+  /** Maximum time to wait in the queue. 0 fails immediately if the lock is held. */
+  readonly waitMs: number;
+}
+
+export type Acquired =
+  | { readonly kind: "held"; readonly token: Revision; readonly ttlMs: number }
+  /** Another client holds the lock. */
+  | { readonly kind: "locked"; readonly holder: Holder | undefined }
+  /** The queue entry expired or was deleted during the wait. */
+  | { readonly kind: "lost" }
+  /** The write that creates the queue entry was rejected when it was applied. */
+  | { readonly kind: "refused"; readonly answer: WriteAnswer }
+  | Failure;
+
+export interface Holder {
+  readonly record: RecordView;
+  /** Partition time of the read. */
+  readonly timeMs: number;
+}
+
+/** Identifies a queue entry, with the options for requests about it. */
+interface Standing {
+  /** Key prefix of the queue. */
+  readonly prefix: Key;
+  readonly token: Revision;
+  readonly options: RequestOptions;
+}
+
+/** Position of an entry in its queue. */
+export type Turn =
+  /** The entry is at the head. */
+  | { readonly kind: "front" }
+  /** The entry `key` was ahead when the page `line` was read. */
+  | { readonly kind: "behind"; readonly key: Key; readonly line: PageAnswer }
+  | { readonly kind: "lost" };
+
+/** Detaches a waiter from its client, for writes that must happen even after a disconnect. */
+function withoutClient(standing: Standing): Standing {
+  return { ...standing, options: { ...standing.options, client: undefined } };
+}
+
+function txn(then: readonly TxnOperation[], compares: TxnCommand["compares"] = []): TxnCommand {
+  return { kind: "txn", compares, then, else: [] };
+}
+
+/** Reports whether a renewal found both the lease and the queue entry. */
+function isDone({ applied }: WriteAnswer): boolean {
+  return applied.result.kind === "txn" && applied.result.succeeded;
+}
+
+export class Lines {
+  readonly #service: NodeService;
+  readonly #clock: Clock;
+  readonly #scope: Scope | undefined;
+
+  constructor(service: NodeService, clock: Clock, scope: Scope | undefined) {
+    this.#scope = scope;
+    this.#service = service;
+    this.#clock = clock;
+  }
+
+  /** Joins the queue under `prefix` and waits up to `place.waitMs` for the lock. */
+  async acquire(
+    prefix: Key,
+    place: LinePlace,
+    idempotency: Idempotency | undefined,
+    options: RequestOptions,
+  ): Promise<Acquired> {
+    const { value, contentType, ttlMs, waitMs } = place;
+    const sentMs = this.#clock.monotonicMs();
+    const expiry = { kind: "lease", lease: 0 } as const;
+    const then: TxnOperation[] = [
+      { kind: "grant", key: prefix, ttlMs },
+      { kind: "putStamped", prefix, suffix: "", value, contentType, expiry },
+    ];
+    const isFree = { target: "prefix", key: prefix, exists: false } as const;
+    const answer = await this.#service.write(
+      txn(then, waitMs === 0 ? [isFree] : []),
+      idempotency,
+      options,
+    );
+    if (!answer.ok) return answer;
+    const { result } = answer.applied;
+    if (result.kind !== "txn") return { kind: "refused", answer };
+    const token = result.revision;
+    // The queue was empty, so this entry is the head. A replayed result needs a check, because the
+    // entry may have expired since the first attempt.
+    if (result.succeeded && waitMs === 0 && !answer.applied.replayed) {
+      return { kind: "held", token, ttlMs };
+    }
+    if (!result.succeeded) return await this.#lockedBy(prefix, options);
+    const takenMs = answer.applied.replayed ? undefined : sentMs;
+    return await this.#toFront({ prefix, token, options }, place, takenMs);
+  }
+
+  async #lockedBy(prefix: Key, options: RequestOptions): Promise<Acquired> {
+    const holder = await this.holder(prefix, options);
+    return holder !== undefined && "ok" in holder ? holder : { kind: "locked", holder };
+  }
+
+  /**
+   * Waits for an entry to reach the head, renewing its lease as needed. `takenMs` is when the entry
+   * was requested. It is undefined after a replay, whose first attempt may be arbitrarily old.
+   */
+  async #toFront(
+    standing: Standing,
+    { ttlMs, waitMs }: LinePlace,
+    takenMs: number | undefined,
+  ): Promise<Acquired> {
+    const { prefix, token, options } = standing;
+    const renewalMs = ttlMs / RENEWALS;
+    let nowMs = this.#clock.monotonicMs();
+    const untilMs = (takenMs ?? nowMs) + waitMs;
+    let renewedMs = takenMs ?? -Infinity;
+    const outcome = new RequestOutcome();
+    outcome.recordEffect(); // The queue entry exists until it is released.
+    for (;;) {
+      if (nowMs - renewedMs >= renewalMs) {
+        const renewed = await this.renew(withoutClient(standing));
+        if (!renewed.ok && renewed.code === "forbidden") await this.#leave(standing);
+        if (!renewed.ok) return outcome.report(renewed);
+        if (!isDone(renewed)) return { kind: "lost" };
+        renewedMs = nowMs;
+      }
+      const nextMs = Math.min(untilMs, renewedMs + renewalMs);
+      const turn = await this.#turnOrLeave(standing, nextMs - nowMs);
+      if (turn === GONE) return GONE;
+      if ("ok" in turn) return outcome.report(turn);
+      nowMs = this.#clock.monotonicMs();
+      if (turn.kind === "lost") return turn;
+      if (turn.kind === "front") {
+        return { kind: "held", token, ttlMs: Math.max(1, Math.floor(renewedMs + ttlMs - nowMs)) };
+      }
+      if (nowMs >= untilMs) {
+        const released = await this.#leave(standing);
+        if (!released.ok) return outcome.report(released);
+        return await this.#lockedBy(prefix, options);
+      }
+    }
+  }
+
+  /**
+   * Like `turn`, but removes the entry if the client disconnects, so that it never becomes the
+   * holder (invariant: waiter-ends-with-connection).
+   */
+  turnOrLeave(standing: Standing, waitMs: number): Promise<Turn | Failure> {
+    // The client chose the entry, so recheck its bearer token: the body may have arrived late.
+    const denial = this.#scope?.checkKey("write", standing.prefix);
+    return denial === undefined ? this.#turnOrLeave(standing, waitMs) : Promise.resolve(denial);
+  }
+
+  async #turnOrLeave(standing: Standing, waitMs: number): Promise<Turn | Failure> {
+    const { client } = standing.options;
+    const turn = await this.turn(standing, waitMs);
+    // Yield once, in case the disconnect arrived in the same event loop turn as the wakeup.
+    if (waitMs > 0) await new Promise<void>((resolve) => this.#clock.defer(resolve));
+    const isRevoked = "ok" in turn && turn.code === "forbidden";
+    if (!isRevoked && !client?.signal.aborted) return turn;
+    await this.#leave(standing);
+    return isRevoked ? turn : GONE;
+  }
+
+  /**
+   * Removes a waiter's entry, even if its client has disconnected or its bearer token was revoked.
+   */
+  #leave(standing: Standing): Promise<WriteAnswer | Failure> {
+    const { prefix, token, options } = withoutClient(standing);
+    const drop = { kind: "drop", key: prefix, lease: token } as const;
+    this.#scope?.exemptFromRevocation(drop);
+    return this.#service.write(txn([drop]), undefined, options);
+  }
+
+  /**
+   * Returns an entry's position, waiting up to `waitMs` for it to reach the head.
+   *
+   * Stale reads are safe here. If a replica has applied the entry and sees none ahead of it, that
+   * remains true, because later entries have greater tokens.
+   */
+  async turn(standing: Standing, waitMs: number): Promise<Turn | Failure> {
+    const { token, options: { client } } = standing;
+    const untilMs = this.#clock.monotonicMs() + waitMs;
+    const applied: number = token; // a revision is a log index
+    let wake = () => {};
+    let end: Failure | undefined;
+    const endWith = (reason: Failure) => () => {
+      end ??= reason;
+      wake();
+    };
+    const leave = endWith(GONE);
+    const forget = this.#service.onStopping(endWith(STOPPING));
+    client?.signal.addEventListener("abort", leave);
+    try {
+      for (;;) {
+        const leftMs = untilMs - this.#clock.monotonicMs();
+        // A partitioned replica sees no changes, so the final check is a linearizable read.
+        const bounds = leftMs > 0 ? { minApplied: applied } : undefined;
+        const look = await this.#ahead(standing, bounds);
+        if ("ok" in look || look.kind !== "behind" || leftMs <= 0) return look;
+        if (end !== undefined) return end;
+        await this.#change(look, leftMs, (resolve) => wake = resolve);
+      }
+    } finally {
+      forget();
+      client?.signal.removeEventListener("abort", leave);
+    }
+  }
+
+  /** Finds an entry ahead of the waiter, usually the nearest. */
+  async #ahead(
+    { prefix, token, options }: Standing,
+    bounds: StaleBounds | undefined,
+  ): Promise<Turn | Failure> {
+    const own = placePrefix(prefix, token);
+    const place = { start: own, end: prefixEnd(own), reverse: false, limit: 1 };
+    const mine = await this.#page(prefix, place, bounds, options);
+    if (!mine.ok) return mine;
+    if (mine.records.length === 0) return { kind: "lost" };
+    // On clusters without leases, clients create entries with random names, which sort before all
+    // stamped entries. So compare creation revisions instead of relying on key order.
+    for (let end = own;;) {
+      const before = { start: prefix, end, reverse: true, limit: NEAREST };
+      const line = await this.#page(prefix, before, bounds, options);
+      if (!line.ok) return line;
+      const ahead = line.records.find(({ createRevision }) => createRevision < token);
+      if (ahead !== undefined) return { kind: "behind", key: ahead.key, line };
+      if (line.resume === undefined) return { kind: "front" };
+      end = line.resume;
+    }
+  }
+
+  /**
+   * Resolves when the entry ahead has changed since `line` was read, after `limitMs`, or when the
+   * callback passed to `onWait` is called.
+   */
+  async #change(
+    { key, line }: Extract<Turn, { kind: "behind" }>,
+    limitMs: number,
+    onWait: (resolve: () => void) => void,
+  ): Promise<void> {
+    const revision: number = line.appliedIndex; // a revision is a log index
+    const position = { revision, subIndex: WHOLE_REVISION };
+    const events = this.#service.events(line.partition, position, { kind: "key", key }, true);
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const timer = this.#clock.setTimer(Math.max(1, limitMs), resolve);
+    onWait(resolve);
+    events.result.then((answer) => {
+      // If the history is unavailable, wait for the timer instead of retrying in a tight loop.
+      if (answer.ok) resolve();
+    });
+    await promise;
+    timer.cancel();
+    events.cancel();
+  }
+
+  #page(
+    prefix: Key,
+    range: Pick<PageQuery, "start" | "end" | "reverse" | "limit">,
+    bounds: StaleBounds | undefined,
+    options: RequestOptions,
+  ): Promise<PageAnswer | Failure> {
+    const query = { ...range, want: "keys", sizeBytesMax: SCAN_ANSWER_SIZE_BYTES_MAX } as const;
+    return this.#service.scanPage(this.#service.partitionOf(prefix), query, bounds, options);
+  }
+
+  /** Returns the entry at the head of the queue, or undefined if the queue is empty. */
+  async holder(prefix: Key, options: RequestOptions): Promise<Holder | undefined | Failure> {
+    const all = { start: prefix, end: prefixEnd(prefix), reverse: false, limit: SCAN_LIMIT_MAX };
+    const line = await this.#page(prefix, all, undefined, options);
+    if (!line.ok) return line;
+    if (line.records.length === 0) return undefined;
+    const first = line.records.reduce((a, b) => a.createRevision < b.createRevision ? a : b);
+    const answer = await this.#service.read(first.key, options);
+    if (!answer.ok) return answer;
+    return answer.record && { record: answer.record, timeMs: answer.timeMs };
+  }
+
+  renew(
+    { prefix, token, options }: Standing,
+    idempotency?: Idempotency,
+  ): Promise<WriteAnswer | Failure> {
+    // An entry whose key was deleted is lost, even if its lease still exists.
+    const isThere = { target: "prefix", key: placePrefix(prefix, token), exists: true } as const;
+    const then = [{ kind: "renew", key: prefix, lease: token }] as const;
+    return this.#service.write(txn(then, [isThere]), idempotency, options);
+  }
+
+  release(
+    { prefix, token, options }: Standing,
+    idempotency?: Idempotency,
+  ): Promise<WriteAnswer | Failure> {
+    const drop = { kind: "drop", key: prefix, lease: token } as const;
+    return this.#service.write(txn([drop]), idempotency, options);
+  }
+}

@@ -1,0 +1,112 @@
+// Handles `POST /rate-limit`: a cluster-wide fixed-window rate limiter, evaluated in one
+// transaction. The SDK's `rateLimit` uses the same keys.
+
+import { z } from "@hono/zod-openapi";
+import { TTL_MS_MAX } from "../../base/limits.ts";
+import type { TxnOperation, TxnOperationResult } from "../../store/types.ts";
+import { plainValue, wholeValue } from "../../store/mod.ts";
+import { type SchemaRoute, schemaRoute } from "../openapi/schema_route.ts";
+import { idempotencyOf } from "../idempotency.ts";
+import { refusedWrite } from "../keys/key_responses.ts";
+import { KeyedHeaders, problemResponse } from "../keys/openapi_keys.ts";
+import { failureResponse } from "../problem.ts";
+import { requestOptionsOf } from "../request_headers.ts";
+import type { RouteHost } from "../route.ts";
+import { TEXT_TYPE, ttlLeftMs } from "../value_format.ts";
+import { prefixOf } from "./lock_routes.ts";
+
+const PATH = "/rate-limit";
+
+const RateSchema = z.strictObject({
+  name: z.string().min(1).max(255).openapi({
+    description: "Subject of the limit, such as a user or an address.",
+  }),
+  limit: z.int().min(1).openapi({ description: "Maximum total cost per window." }),
+  window: z.number().min(0.001).max(TTL_MS_MAX / 1000).openapi({
+    description:
+      "Window length in seconds. A window starts with the first request after the previous one ends.",
+  }),
+  cost: z.int().min(1).default(1).openapi({ description: "Cost of this request." }),
+});
+const VerdictSchema = z.object({
+  allowed: z.boolean().openapi({
+    description: "Whether the request is within the limit. Denied requests are not counted.",
+  }),
+  remaining: z.int(),
+  retryAfterMs: z.int().openapi({
+    description: "Milliseconds until the window ends, or 0 if the request was allowed.",
+  }),
+}).openapi("RateLimit");
+
+interface Verdict {
+  readonly allowed: boolean;
+  readonly remaining: number;
+  readonly retryAfterMs: number;
+}
+
+function verdictOf(
+  [counted, , look]: readonly TxnOperationResult[],
+  limit: number,
+  windowMs: number,
+  timeMs: number,
+): Verdict {
+  if (counted.kind === "number") {
+    return { allowed: true, remaining: limit - Number(counted.value), retryAfterMs: 0 };
+  }
+  // If a replayed result omits the counter, assume that the limit is used up for a full window.
+  const record = look.kind === "get" && !look.omitted ? look.record : undefined;
+  const count = record === undefined ? limit : Number(plainValue(wholeValue(record.value)));
+  return {
+    allowed: false,
+    remaining: Math.max(0, limit - count),
+    retryAfterMs: record?.expiresAtMs === undefined
+      ? windowMs
+      : ttlLeftMs(record.expiresAtMs, timeMs),
+  };
+}
+
+export function rateRoute(options: RouteHost): SchemaRoute {
+  const { service, digest, requestTimeoutMs } = options;
+  const description = {
+    responses: {
+      200: {
+        description: "The request was allowed and counted, or denied.",
+        content: { "application/json": { schema: VerdictSchema } },
+      },
+      400: problemResponse("The request is malformed."),
+      409: problemResponse("The counter's key does not hold a number."),
+      415: problemResponse("The body is not application/json."),
+      429: problemResponse("The idempotency table is full."),
+      503: problemResponse("The request was not counted."),
+      504: problemResponse("It is unknown whether the request was counted."),
+    },
+  };
+  return schemaRoute(description, RateSchema, KeyedHeaders, async (document, { headers, body }) => {
+    const { name, limit, window, cost } = document;
+    const key = `${prefixOf("rate", name)}fixed`;
+    const windowMs = Math.round(window * 1000);
+    const then: TxnOperation[] = [
+      { kind: "increment", key, amount: BigInt(cost), max: BigInt(limit), contentType: TEXT_TYPE },
+      { kind: "touch", key, expiry: { kind: "after", ttlMs: windowMs }, has: "no-expiry" },
+      { kind: "get", key },
+    ];
+    const asked = requestOptionsOf(headers, requestTimeoutMs);
+    const identity = { method: "POST", route: PATH, key: "", details: [], contentType: "" };
+    const answer = await service.write(
+      { kind: "txn", compares: [], then, else: [], onFailure: "continue" },
+      idempotencyOf(headers, digest, identity, body),
+      asked,
+    );
+    if (!answer.ok) return failureResponse(answer, PATH, asked.forward === "redirect");
+    const { result } = answer.applied;
+    if (result.kind !== "txn") return refusedWrite(answer.applied);
+    const [counted] = result.results;
+    if (counted.kind === "failed" && counted.error !== "out-of-range") {
+      return refusedWrite({
+        ...answer.applied,
+        result: { kind: "txn-failed", operation: 0, error: counted.error },
+      });
+    }
+    return Response.json(verdictOf(result.results, limit, windowMs, answer.timeMs ?? 0));
+  });
+}

@@ -1,0 +1,140 @@
+// Common pipeline for POST routes with a JSON body: read the body within its size limit, parse it,
+// authorize its operations, then validate it against the route's schema.
+//
+// The schemas also generate the OpenAPI document. They are loaded lazily, because zod adds 60 ms to
+// startup.
+
+import { assert } from "../base/assert.ts";
+import { ADMIN_BODY_SIZE_BYTES_MAX } from "../base/limits.ts";
+import { missingRole, type Principal } from "../auth/mod.ts";
+import { Audit, documentNeeds, forbidden } from "./access/mod.ts";
+import type { ApiDocument } from "./openapi/docs_page.ts";
+import type { RouteDescription, SchemaRoute } from "./openapi/schema_route.ts";
+import { parseDocument } from "./json/document.ts";
+import { RequestHeaders, requireJson } from "./request_headers.ts";
+import { parseQuery, partitionIn } from "./request_key.ts";
+import type { ApiDescription, DocumentRoute, Route, RouteHost } from "./route.ts";
+import type { RouteTarget } from "./route_context.ts";
+import { ROUTES } from "./routes.ts";
+import { TimeSlices } from "../node/time_slices.ts";
+import { refuseConditions, refuseUnmet } from "./unsupported_headers.ts";
+
+/** Lazily loaded modules, shared by the whole process. */
+interface Loaded {
+  readonly documents: ReadonlyMap<Route, (host: RouteHost) => SchemaRoute>;
+  readonly descriptions: ReadonlyMap<Route, RouteDescription>;
+  readonly api: typeof import("./openapi/spec.ts");
+}
+
+let loaded: Loaded | undefined;
+let loading: Promise<void> | undefined;
+
+/**
+ * Loads the schemas ahead of their first use. Simulations must call this, because loading takes
+ * real time and the simulated clock does not wait for it.
+ */
+export function preloadSchemaRoutes(): Promise<void> {
+  return loading ??= load();
+}
+
+async function load(): Promise<void> {
+  const documents = new Map<Route, (host: RouteHost) => SchemaRoute>();
+  const descriptions = new Map<Route, RouteDescription>();
+  await Promise.all(ROUTES.map(async (route) => {
+    if ("document" in route) documents.set(route, await route.document());
+    else if (route.description !== undefined) descriptions.set(route, await route.description());
+  }));
+  loaded = { documents, descriptions, api: await import("./openapi/spec.ts") };
+}
+
+export class DocumentRoutes implements ApiDescription {
+  readonly #host: () => RouteHost;
+  #audit: Audit | undefined;
+  #routes: ReadonlyMap<Route, SchemaRoute> | undefined;
+  #json: string | undefined;
+  #page: string | undefined;
+
+  constructor(host: () => RouteHost) {
+    this.#host = host;
+  }
+
+  async json(): Promise<string> {
+    return this.#json ??= JSON.stringify(await this.#describe());
+  }
+
+  async page(): Promise<string> {
+    return this.#page ??= loaded!.api.docsPage(await this.#describe());
+  }
+
+  async #describe(): Promise<ApiDocument> {
+    const documents = await this.#load();
+    const { api, descriptions } = loaded!;
+    return api.describeApi(ROUTES.flatMap((route) => {
+      const description = documents.get(route)?.description ?? descriptions.get(route);
+      return description === undefined ? [] : api.configsOf(route, description);
+    }));
+  }
+
+  /** Handles a POST to `route`. Rejects with `RequestError`. */
+  async post(
+    route: DocumentRoute,
+    request: Request,
+    { path, query, principal, client }: RouteTarget,
+  ): Promise<Response> {
+    parseQuery(query, []);
+    const headers = new RequestHeaders(request.headers);
+    requireJson(headers);
+    refuseUnmet(request.headers, "POST", headers.contentLength);
+    refuseConditions(request.headers);
+    const { bodies, clock, service, log } = this.#host();
+    if (route.role === "document" && principal !== undefined && !mayUseDocuments(principal)) {
+      return forbidden(principal, "the role read or write");
+    }
+    const { bodySizeBytesMax = ADMIN_BODY_SIZE_BYTES_MAX } = route;
+    const body = await bodies.read(request, headers.contentLength, bodySizeBytesMax);
+    const document = await parseDocument(body, service.valueSizeBytesMax, new TimeSlices(clock));
+    const refused = principal && refusal(route, document, principal);
+    if (refused !== undefined) return refused;
+    const checked = (await this.#load()).get(route);
+    assert(checked !== undefined, `${path} has no schema`);
+    const response = await checked.handle(document, {
+      headers,
+      body,
+      partition: partitionIn(path),
+      client,
+    });
+    if (route.role === "admin") {
+      this.#audit ??= new Audit(clock, log);
+      this.#audit.answered(principal?.name ?? null, path, document, response.status);
+    }
+    return response;
+  }
+
+  /** Loads the schemas if necessary and returns the routes bound to this host. */
+  async #load(): Promise<ReadonlyMap<Route, SchemaRoute>> {
+    if (loaded === undefined) await preloadSchemaRoutes();
+    return this.#routes ??= new Map(
+      [...loaded!.documents].map(([route, make]) => [route, make(this.#host())]),
+    );
+  }
+}
+
+/** Reports whether the principal has a role that could allow any operation. */
+function mayUseDocuments({ roles }: Principal): boolean {
+  return roles.has("read") || roles.has("write");
+}
+
+/** Returns a 403 response unless the principal may perform every operation in `document`. */
+function refusal(
+  { keys }: DocumentRoute,
+  document: unknown,
+  principal: Principal,
+): Response | undefined {
+  if (keys === undefined) return undefined;
+  const needs = documentNeeds(document, keys);
+  const missing = missingRole(principal, needs.roles);
+  if (missing !== undefined) return forbidden(principal, `the role ${missing}`);
+  const { prefixes } = principal;
+  const isWithin = prefixes === undefined || needs.isWithin(prefixes);
+  return isWithin ? undefined : forbidden(principal, "these keys");
+}

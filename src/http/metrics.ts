@@ -1,0 +1,399 @@
+// Renders `GET /metrics` in the Prometheus text format, using prom-client.
+//
+// Metric names follow the Prometheus conventions: base units, and `_total` for counters. The
+// Grafana dashboard and alert rules in `scripts/grafana` depend on these names.
+
+import { type MetricValue, Registry } from "prom-client";
+import { DURATION_BOUNDS_SECONDS, type DurationHistogram } from "../base/histogram.ts";
+import { type NodeFigures, OPERATIONS, type PartitionFigures } from "../node/metrics.ts";
+import { DOOR_REFUSALS } from "./access/permissions.ts";
+import type { NodeService } from "../node/service.ts";
+
+type Labels = Record<string, string>;
+type Kind = "gauge" | "counter" | "histogram";
+type Sample = MetricValue<string>;
+
+function sample(name: string, value: number, labels: Labels = {}): Sample {
+  return { metricName: name, value, labels } as Sample;
+}
+
+/** Returns the samples of one histogram: cumulative buckets, sum and count. */
+function histogramSamples(name: string, histogram: DurationHistogram, labels: Labels): Sample[] {
+  let below = 0;
+  const buckets = DURATION_BOUNDS_SECONDS.map((bound, i) => {
+    below += histogram.counts[i];
+    return sample(`${name}_bucket`, below, { ...labels, le: String(bound) });
+  });
+  return [
+    ...buckets,
+    sample(`${name}_bucket`, histogram.count, { ...labels, le: "+Inf" }),
+    sample(`${name}_sum`, histogram.sumSeconds, labels),
+    sample(`${name}_count`, histogram.count, labels),
+  ];
+}
+
+/**
+ * Maximum number of local replicas for which per-partition metrics are included by default. Above
+ * this, a scrape must request them, because 1,024 partitions produce 800 kB.
+ */
+const DETAILED_MAX = 64;
+
+/** Collects the metric families of one scrape. The registry renders them in insertion order. */
+class Families {
+  readonly #registry: Registry;
+
+  constructor(registry: Registry) {
+    this.#registry = registry;
+  }
+
+  /** Adds the family `pontoon_<suffix>`. `samples` receives that full name. */
+  add(type: Kind, suffix: string, help: string, samples: (name: string) => Sample[]): void {
+    const name = `pontoon_${suffix}`;
+    const family = { name, help, type, values: samples(name), aggregator: "sum" };
+    // The registry uses only a metric's name and values.
+    this.#registry.registerMetric({ name, help, get: () => Promise.resolve(family) } as never);
+  }
+
+  /** Adds an unlabelled gauge, unless `value` is undefined. */
+  gauge(suffix: string, help: string, value: number | boolean | undefined): void {
+    if (value !== undefined) this.add("gauge", suffix, help, (name) => [sample(name, +value)]);
+  }
+
+  counter(suffix: string, help: string, value: number | undefined): void {
+    if (value !== undefined) this.add("counter", suffix, help, (name) => [sample(name, value)]);
+  }
+
+  timed(suffix: string, help: string, histogram: DurationHistogram): void {
+    this.add("histogram", suffix, help, (name) => histogramSamples(name, histogram, {}));
+  }
+
+  /**
+   * Returns a function that adds a family with one labelled sample per element of `things`.
+   * Elements without a value are skipped.
+   */
+  each<Thing>(things: readonly Thing[], labelsOf: (thing: Thing) => Labels) {
+    return (
+      suffix: string,
+      help: string,
+      value: (thing: Thing) => number | boolean | null | undefined,
+      type: Kind = "gauge",
+    ): void =>
+      this.add(type, suffix, help, (name) =>
+        things.flatMap((thing) => {
+          const found = value(thing) ?? undefined;
+          return found === undefined ? [] : [sample(name, +found, labelsOf(thing))];
+        }));
+  }
+}
+
+/**
+ * Adds all metrics. `isDetailed` selects the per-partition metrics; if it is undefined, they are
+ * included when the node has at most `DETAILED_MAX` replicas.
+ */
+function addAll(families: Families, service: NodeService, isDetailed: boolean | undefined): void {
+  const { meters } = service;
+  const view = service.cluster();
+  const figures = service.figures();
+  families.add(
+    "histogram",
+    "request_duration_seconds",
+    "Time from receiving a request to responding, by operation.",
+    (name) =>
+      OPERATIONS.flatMap((operation) =>
+        histogramSamples(name, meters.requests[operation], { operation })
+      ),
+  );
+  families.add(
+    "counter",
+    "answers_total",
+    "Responses by operation and HTTP status.",
+    (name) =>
+      [...meters.answers].flatMap(([operation, answers]) =>
+        Array.from(
+          answers,
+          ([status, count]) => sample(name, count, { operation, status: String(status) }),
+        )
+      ),
+  );
+  families.add(
+    "counter",
+    "refused_total",
+    "Requests rejected before routing: missing or invalid token, insufficient permissions, rate limit exceeded, or unknown Host.",
+    (name) =>
+      DOOR_REFUSALS.map((reason) => sample(name, meters.turnedAway.get(reason) ?? 0, { reason })),
+  );
+  families.timed(
+    "log_sync_duration_seconds",
+    "Time to write and sync one batch of the write-ahead log.",
+    meters.sync,
+  );
+  families.timed(
+    "apply_duration_seconds",
+    "Time to apply one batch of committed entries of a Raft group.",
+    meters.apply,
+  );
+  families.timed(
+    "read_index_duration_seconds",
+    "Time from starting a ReadIndex round to its confirmation by a quorum.",
+    meters.readIndex,
+  );
+  families.timed(
+    "election_duration_seconds",
+    "Time from losing a partition's leader to learning of a new leader.",
+    meters.election,
+  );
+  families.timed("snapshot_duration_seconds", "Time to write one snapshot.", meters.snapshot);
+  families.timed(
+    "event_loop_delay_seconds",
+    "Event loop delay, sampled 20 times per second.",
+    meters.eventLoopDelay,
+  );
+  families.counter(
+    "elections_won_total",
+    "Elections won by replicas on this node.",
+    meters.electionsWon,
+  );
+  families.counter(
+    "transactions_finished_total",
+    "Cross-partition transactions that this node resolved on behalf of their coordinator.",
+    meters.transactionsFinished,
+  );
+  const gauge = families.gauge.bind(families);
+  gauge("requests_in_flight", "Requests in flight.", figures.requestsInFlight);
+  gauge("watchers", "Open watch streams.", meters.watchers);
+  gauge("log_bytes", "Size of the write-ahead log.", figures.logBytes);
+  gauge(
+    "disk_free_bytes",
+    "Free disk space available to the data directory.",
+    figures.diskFreeBytes,
+  );
+  gauge("disk_low", "1 while writes are rejected because disk space is low.", figures.diskLow);
+  gauge("memory_bytes", "Resident memory of the process.", figures.memoryBytes);
+  gauge(
+    "memory_max_bytes",
+    "Memory limit at which writes that store values are rejected.",
+    figures.memory.maxBytes,
+  );
+  gauge(
+    "memory_fill_ratio",
+    "Fraction in use of the memory limit or of one partition's capacity, whichever is higher.",
+    figures.memory.fill,
+  );
+  gauge(
+    "memory_full",
+    "1 while writes that store values are rejected because memory is full.",
+    figures.memory.isFull,
+  );
+  gauge(
+    "heap_bytes",
+    "JavaScript heap in use, including garbage that has not been collected yet.",
+    figures.heapBytes,
+  );
+  families.counter("cpu_seconds_total", "CPU time used by the process.", figures.cpuSeconds);
+  gauge(
+    "certificate_end_seconds",
+    "Expiry of the TLS certificate presented to clients, as Unix time.",
+    figures.certificateEndsMs && figures.certificateEndsMs / 1000,
+  );
+  gauge(
+    "damaged_replicas",
+    "Local replicas that lost acknowledged data and are waiting to be replaced.",
+    figures.damagedReplicas,
+  );
+  families.add(
+    "gauge",
+    "info",
+    "Always 1. The version label is the node's Pontoon version.",
+    (name) => [
+      sample(name, 1, { version: figures.version }),
+    ],
+  );
+  gauge("map_epoch", "Epoch of the cluster map that this node has applied.", view.epoch);
+  gauge("members", "Members in the cluster map.", view.members.length);
+  gauge(
+    "members_unreachable",
+    "Members to which this node has no peer link.",
+    view.members.filter(({ reachable }) => !reachable).length,
+  );
+  gauge("moves", "Replica moves in progress, according to this node.", view.moves.length);
+  addLinks(families, figures.links);
+  addSums(gauge, view, figures.partitions);
+  if (!(isDetailed ?? view.partitions.length <= DETAILED_MAX)) return;
+  addPartitions(families, view);
+  addReplicas(families, figures.partitions);
+}
+
+/**
+ * Adds metrics aggregated over partitions. The alert rules use these, because they are present at
+ * any partition count.
+ */
+function addSums(
+  gauge: Families["gauge"],
+  view: ReturnType<NodeService["cluster"]>,
+  replicas: readonly PartitionFigures[],
+): void {
+  const most = (value: (one: PartitionFigures) => number) =>
+    replicas.reduce((most, one) => Math.max(most, value(one)), 0);
+  const sum = (value: (one: PartitionFigures) => number) =>
+    replicas.reduce((sum, one) => sum + value(one), 0);
+  gauge(
+    "partitions",
+    "Partitions in the cluster, including the meta partition.",
+    view.routing.length + 1,
+  );
+  gauge(
+    "partitions_led",
+    "Partitions that this node leads.",
+    view.partitions.filter(({ leaderNodeId }) => leaderNodeId === view.nodeId).length,
+  );
+  gauge("replicas", "Replicas on this node.", view.partitions.length);
+  gauge(
+    "replicas_unhealthy",
+    "Local replicas that are unhealthy or have no leader.",
+    view.partitions.filter(({ health }) => health !== "ok").length,
+  );
+  gauge(
+    "most_lag_entries",
+    "Largest follower lag, in log entries, among the partitions that this node leads.",
+    view.partitions.flatMap(({ replicas }) => replicas)
+      .reduce((most, { lag }) => Math.max(most, lag ?? 0), 0),
+  );
+  gauge(
+    "most_locked_seconds",
+    "Age of the oldest transaction lock among the partitions that this node leads.",
+    most((one) => one.lockedMs) / 1000,
+  );
+  gauge(
+    "most_remembered_outcomes",
+    "Cached results in the largest idempotency table on this node.",
+    most((one) => one.rememberedOutcomes),
+  );
+  gauge(
+    "watch_history_bytes",
+    "Size of the watch history retained for resuming watches.",
+    sum((one) => one.historyBytes),
+  );
+  gauge("proposals", "Proposed writes that have no result yet.", sum((one) => one.proposals));
+  gauge(
+    "reads",
+    "Reads waiting for ReadIndex confirmation or for entries to be applied.",
+    sum((one) => one.reads),
+  );
+}
+
+function addLinks(families: Families, links: NodeFigures["links"]): void {
+  const each = families.each(links, ({ to }) => ({ peer: to }));
+  each("link_up", "1 while the link to the peer is connected.", ({ up }) => up);
+  each("link_queued_bytes", "Bytes queued for sending to the peer.", (link) => link.queuedBytes);
+  each("link_sent_bytes_total", "Bytes sent to the peer.", (link) => link.writtenBytes, "counter");
+  each(
+    "link_received_bytes_total",
+    "Bytes received from the peer.",
+    (link) => link.readBytes,
+    "counter",
+  );
+  each(
+    "link_dropped_messages_total",
+    "Raft messages dropped because the queue was full.",
+    (link) => link.droppedMessages,
+    "counter",
+  );
+  each(
+    "link_round_trip_seconds",
+    "Round-trip time to the peer.",
+    ({ roundTripMs }) => roundTripMs && roundTripMs / 1000,
+  );
+  each(
+    "clock_offset_seconds",
+    "The peer's wall clock minus this node's wall clock.",
+    ({ wallOffsetMs }) => wallOffsetMs && wallOffsetMs / 1000,
+  );
+}
+
+function addPartitions(families: Families, view: ReturnType<NodeService["cluster"]>): void {
+  const each = families.each(view.partitions, ({ partition }) => ({ partition: `${partition}` }));
+  each(
+    "partition_leader",
+    "1 if this node leads the partition.",
+    ({ leaderNodeId }) => leaderNodeId === view.nodeId,
+  );
+  each("partition_term", "Current Raft term.", ({ term }) => term);
+  each("partition_commit_index", "Raft commit index.", ({ commitIndex }) => commitIndex);
+  each(
+    "partition_applied_index",
+    "Index of the last applied entry.",
+    ({ appliedIndex }) => appliedIndex,
+  );
+  each(
+    "partition_lag_entries",
+    "Largest follower lag in log entries. Reported by the leader only.",
+    (one) => {
+      const lags = one.replicas.flatMap(({ lag }) => lag === undefined ? [] : [lag]);
+      return lags.length === 0 ? undefined : Math.max(...lags);
+    },
+  );
+  each(
+    "partition_healthy",
+    "1 if the local replica is healthy and has a leader.",
+    ({ health }) => health === "ok",
+  );
+  each("partition_asleep", "1 while the Raft group is quiesced.", ({ asleep }) => asleep);
+  each(
+    "partition_keys",
+    "Stored keys, including expired keys that have not been removed yet.",
+    ({ keys }) => keys,
+  );
+  each(
+    "partition_log_bytes",
+    "Size of the log written since the last snapshot.",
+    ({ logBytes }) => logBytes,
+  );
+  each("partition_snapshot_bytes", "Size of the last snapshot.", (one) => one.snapshotBytes);
+}
+
+function addReplicas(families: Families, partitions: readonly PartitionFigures[]): void {
+  const each = families.each(partitions, ({ partition }) => ({ partition: `${partition}` }));
+  each("partition_sessions", "Client sessions in the idempotency table.", (one) => one.sessions);
+  each(
+    "partition_remembered_outcomes",
+    "Cached write results in the idempotency table.",
+    (one) => one.rememberedOutcomes,
+  );
+  each(
+    "partition_remembered_bytes",
+    "Size of the cached write results in the idempotency table.",
+    (one) => one.rememberedBytes,
+  );
+  each(
+    "partition_watch_history_bytes",
+    "Size of the watch history retained for resuming watches.",
+    (one) => one.historyBytes,
+  );
+  each(
+    "partition_locked_keys",
+    "Keys locked by cross-partition transactions.",
+    (one) => one.lockedKeys,
+  );
+  each(
+    "partition_locked_seconds",
+    "Age of the oldest transaction lock. Measured on the leader only.",
+    (one) => one.lockedMs / 1000,
+  );
+  each("partition_proposals", "Proposed writes that have no result yet.", (one) => one.proposals);
+  each(
+    "partition_reads",
+    "Reads waiting for ReadIndex confirmation or for entries to be applied.",
+    (one) => one.reads,
+  );
+}
+
+/** Renders the node's current metrics. Every sample has a `cluster` label. */
+export async function metricsDocument(
+  service: NodeService,
+  isDetailed?: boolean,
+): Promise<{ contentType: string; text: string }> {
+  const registry = new Registry();
+  registry.setDefaultLabels({ cluster: service.clusterId });
+  addAll(new Families(registry), service, isDetailed);
+  return { contentType: registry.contentType, text: await registry.metrics() };
+}

@@ -1,0 +1,311 @@
+// Zod schemas for JSON request and response bodies. They validate requests and generate
+// `/openapi.json`. Loading zod costs 60 ms and 12 MB, so only lazily loaded modules may import this
+// file.
+
+import { z } from "@hono/zod-openapi";
+import { REPLICATION_MAX } from "../../base/limits.ts";
+import { PROBLEMS } from "../problem.ts";
+import { TTL_SECONDS_MAX, TTL_SECONDS_MIN } from "../keys/ttl.ts";
+
+const codes = Object.keys(PROBLEMS) as [string, ...string[]];
+
+export const ProblemSchema = z.object({
+  type: z.string().openapi({ example: "urn:pontoon:problem:condition-failed" }),
+  title: z.string(),
+  status: z.int().min(300).max(599),
+  detail: z.string(),
+  code: z.enum(codes),
+  retryable: z.boolean().openapi({
+    description:
+      "Whether the same request may succeed later. A write with an unknown outcome can be " +
+      "retried safely only with an idempotency key.",
+  }),
+  outcome: z.enum(["none", "unknown"]).openapi({
+    description:
+      "none: this attempt had no effect and never will. unknown: it may have had an effect.",
+  }),
+  revision: z.int().optional().openapi({
+    description: "For condition-failed: the key's current revision, or 0 if it is absent.",
+  }),
+  token: z.int().optional().openapi({ description: "For locked: the holder's fencing token." }),
+  ttlMs: z.int().optional().openapi({
+    description:
+      "For locked: milliseconds until the lock expires unless it is renewed or released.",
+  }),
+  remedy: z.string().optional().openapi({ description: "For history-gone: how to recover." }),
+  leader: z.string().optional().openapi({ description: "For not-leader: URL of the leader." }),
+  epoch: z.int().optional().openapi({
+    description: "For not-leader: epoch of the node's cluster map.",
+  }),
+  operation: z.int().optional().openapi({
+    description: "Zero-based index of the failed operation in its branch.",
+  }),
+}).openapi("Problem");
+
+export const KeyMembers = {
+  key: z.string().optional().openapi({ description: "Absent if the key is not UTF-8." }),
+  key64: z.string().optional().openapi({
+    description: "The key in base64url, if it is not UTF-8.",
+  }),
+};
+
+const RecordMetadata = {
+  revision: z.int(),
+  createRevision: z.int(),
+  contentType: z.string(),
+  ttlMs: z.number().optional().openapi({
+    description: "Remaining TTL in milliseconds of partition time.",
+  }),
+};
+
+export const RecordSchema = z.object({
+  ...KeyMembers,
+  value: z.unknown().openapi({
+    description: "JSON values verbatim, text as a string, other bytes in base64.",
+  }),
+  encoding: z.literal("base64").optional(),
+  long: z.literal(true).optional().openapi({
+    description:
+      "The value is a large collection and is omitted. Read it in pages with GET /key/{key}?limit=.",
+  }),
+  next: z.string().nullable().optional().openapi({
+    description: "For a page: the `after` cursor of the next page, or null on the last page.",
+  }),
+  ...RecordMetadata,
+}).openapi("Record");
+
+export const KeyRecordSchema = z.object({ ...KeyMembers, ...RecordMetadata }).openapi("KeyRecord");
+
+export const WrittenSchema = z.object({
+  ...KeyMembers,
+  revision: z.int(),
+  created: z.boolean(),
+}).openapi("Written");
+
+export const DeletedSchema = z.object({
+  ...KeyMembers,
+  deleted: z.literal(true),
+  revision: z.int(),
+}).openapi("Deleted");
+
+export const TouchedSchema = z.object({
+  ...KeyMembers,
+  revision: z.int(),
+}).openapi("Touched");
+
+export const TimeToLiveSchema = z.strictObject({
+  ttl: z.number().min(TTL_SECONDS_MIN).max(TTL_SECONDS_MAX).nullable().openapi({
+    description: "TTL in seconds from now, or null to remove the TTL.",
+  }),
+}).openapi("TimeToLive");
+
+const NodeName = z.string().min(1).max(255);
+
+function memberVerb<Verb extends string>(verb: Verb, description: string) {
+  return z.strictObject({
+    action: z.literal(verb),
+    node: NodeName.openapi({ description, example: "n3" }),
+  });
+}
+
+export const MemberChangeSchema = z.discriminatedUnion("action", [
+  z.strictObject({
+    action: z.literal("add"),
+    peer: z.string().max(300).regex(/^[^\s/@]+:\d{1,5}$/, "must be host:port").openapi({
+      description: "Peer address of a running node that belongs to no cluster.",
+      example: "127.0.0.1:7104",
+    }),
+  }),
+  memberVerb("remove", "Name or nodeId of a member."),
+  memberVerb("drain", "Member whose replicas are moved to other nodes. It remains a member."),
+  memberVerb("activate", "Member whose drain or pending removal is cancelled."),
+]).openapi("MemberChange");
+
+export const LevelSchema = z.strictObject({
+  action: z.literal("raise").openapi({
+    description:
+      "Raises the feature level to the highest that every member supports. Nodes cannot be downgraded afterwards.",
+  }),
+}).openapi("LevelChange");
+
+export const CopiesSchema = z.strictObject({
+  replicas: z.int().min(1).max(REPLICATION_MAX).optional().openapi({
+    description: "Replication factor of each data partition. Required unless `copies` is given. " +
+      "Replicas beyond the number of members are created when new members join.",
+    example: 5,
+  }),
+  copies: z.int().min(1).max(REPLICATION_MAX).optional().openapi({
+    description: "Alias of `replicas`. Sending both is an error.",
+  }),
+  force: z.boolean().optional().openapi({
+    description: "Allows a replication factor below three.",
+  }),
+}).refine(({ replicas, copies }) => (replicas === undefined) !== (copies === undefined), {
+  path: ["replicas"],
+  message: "specify either replicas or its alias copies, but not both",
+}).openapi("Copies", { example: { replicas: 5 } });
+
+export const MoveSchema = z.strictObject({
+  from: NodeName.openapi({ description: "Name or nodeId of the node that loses its replica." }),
+  to: NodeName.openapi({ description: "Name or nodeId of the node that receives the replica." }),
+}).openapi("Move");
+
+export const HandOverSchema = z.strictObject({
+  to: NodeName.openapi({ description: "Name or nodeId of the new leader." }),
+}).openapi("HandOver");
+
+export const ZoneSchema = z.strictObject({
+  preferredZone: z.string().regex(/^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$/).nullable().openapi({
+    description:
+      "Zone to which leadership moves if it contains a voter, or null for no preference.",
+  }),
+}).openapi("PreferredZone");
+
+export const TransferSchema = z.strictObject({
+  partition: z.int().min(0),
+  to: NodeName.openapi({ description: "Name or nodeId of the new leader." }),
+}).openapi("Transfer");
+
+export const AcceptedSchema = z.object({
+  accepted: z.literal(true),
+  epoch: z.int().optional().openapi({
+    description: "Epoch of the cluster map that records the change.",
+  }),
+  count: z.int().optional().openapi({ description: "Number of transactions that were abandoned." }),
+  missing: z.int().optional().openapi({
+    description: "Number of replicas that cannot be placed on any member yet.",
+  }),
+  survives: z.int().optional().openapi({
+    description: "Number of node failures that a partition tolerates with this replication factor.",
+  }),
+}).openapi("Accepted");
+
+export const StoppableSchema = z.object({ stoppable: z.boolean(), reason: z.string() })
+  .openapi("Stoppable");
+
+export const HealthSchema = z.object({
+  ready: z.boolean(),
+  reason: z.string(),
+  troubles: z.array(z.object({
+    code: z.enum(["disk-full", "disk-slow", "memory-full", "no-leader"]),
+    detail: z.string(),
+  })).optional(),
+}).openapi("Health");
+
+const ReplicaSchema = z.object({
+  replicaId: z.int(),
+  nodeId: z.string(),
+  role: z.enum(["voter", "learner"]),
+  matchIndex: z.int().optional().openapi({ description: "Known to the leader only." }),
+  lag: z.int().optional(),
+}).openapi("Replica");
+
+export const HashesSchema = z.object({
+  node: z.string().openapi({ description: "nodeId" }),
+  partitions: z.array(z.object({
+    partition: z.int(),
+    applied: z.int().openapi({ description: "Log index at which the hash was computed." }),
+    hash: z.string().openapi({ description: "16 hex digits." }),
+  })),
+}).openapi("Hashes");
+
+export const ClusterSchema = z.object({
+  clusterId: z.string(),
+  nodeId: z.string(),
+  name: z.string(),
+  version: z.string(),
+  epoch: z.int(),
+  featureLevel: z.object({
+    level: z.int().openapi({
+      description:
+        "Current feature level, which determines the entries and commands that nodes may write.",
+    }),
+    newest: z.int().openapi({ description: "Highest level that the responding node supports." }),
+    heldBackBy: z.array(z.object({ name: z.string(), level: z.int().optional() })).openapi({
+      description:
+        "Members that support only a lower level. `level` is absent if the member did not respond.",
+    }),
+    raisesInMs: z.int().optional().openapi({
+      description: "Milliseconds until the level is raised automatically.",
+    }),
+  }).openapi("FeatureLevel"),
+  copies: z.int().openapi({ description: "Target replication factor of data partitions." }),
+  members: z.array(
+    z.object({
+      nodeId: z.string(),
+      name: z.string(),
+      http: z.string(),
+      peer: z.string(),
+      state: z.enum(["active", "draining", "drained", "leaving"]),
+      replicas: z.int().openapi({
+        description: "Number of data partition replicas assigned in the cluster map.",
+      }),
+      weight: z.number(),
+      zone: z.string().optional(),
+      host: z.string().optional(),
+      reachable: z.boolean(),
+      gossip: z.enum(["alive", "suspect", "dead"]).optional(),
+      load: z.object({
+        requestsPerSecond: z.number(),
+        leaderCount: z.int(),
+        replicaCount: z.int(),
+        logBytes: z.number(),
+        diskFreeBytes: z.number(),
+      }).optional(),
+    }).openapi("Member"),
+  ),
+  partitions: z.array(
+    z.object({
+      partition: z.int(),
+      term: z.int(),
+      leader: z.int().openapi({ description: "replicaId of the leader, or 0 if it is unknown." }),
+      leaderNodeId: z.string().optional(),
+      commitIndex: z.int(),
+      appliedIndex: z.int(),
+      last: z.object({ term: z.int(), index: z.int() }).optional().openapi({
+        description: "Term and index of the last log entry.",
+      }),
+      replicas: z.array(ReplicaSchema),
+      asleep: z.boolean().openapi({
+        description: "Whether the Raft group is quiesced because it is idle.",
+      }),
+      keys: z.int().optional(),
+      logBytes: z.number().openapi({ description: "Log bytes since the last snapshot." }),
+      snapshotBytes: z.number(),
+      health: z.string(),
+    }).openapi("Partition"),
+  ),
+  routing: z.array(
+    z.object({
+      partition: z.int(),
+      slots: z.array(z.tuple([z.int(), z.int()])).openapi({
+        description: "Hash slots, as half-open ranges [start, end).",
+      }),
+      replicas: z.array(z.string()).openapi({
+        description: "Node IDs of the voters in the cluster map. See `moves` for pending changes.",
+      }),
+      leader: z.string().optional().openapi({ description: "Absent while the leader is unknown." }),
+      preferredZone: z.string().optional(),
+    }).openapi("Routing"),
+  ).openapi({ description: "Routing table for clients, with one entry per data partition." }),
+  moves: z.array(
+    z.object({
+      partition: z.int(),
+      beganEpoch: z.int(),
+      adding: z.array(z.string()).openapi({ description: "Nodes." }),
+      removing: z.array(z.string()).openapi({ description: "Nodes." }),
+      phase: z.enum(["learning", "promoted"]),
+      cancelled: z.boolean(),
+      progress: z.array(z.object({
+        nodeId: z.string(),
+        matchIndex: z.int(),
+        lag: z.int().openapi({ description: "Number of log entries that the replica is behind." }),
+      })).optional().openapi({ description: "Reported only by the partition's leader." }),
+      waitingFor: z.string().optional(),
+    }).openapi("MoveUnderWay"),
+  ),
+  plan: z.object({
+    waiting: z.int().openapi({ description: "Number of moves queued behind those in progress." }),
+    blocked: z.array(z.object({ partition: z.int(), reason: z.string() })),
+  }).optional().openapi({ description: "Reported only by the meta group's leader." }),
+}).openapi("Cluster");

@@ -1,0 +1,57 @@
+// Per-request context for route handlers, which also represents the requesting client.
+//
+// The client's address and abort signal are fetched lazily, because getting them from the HTTP
+// server costs more than serving a short request.
+
+import type { Client } from "../node/response_budget.ts";
+import type { RequestEnvironment } from "./access/mod.ts";
+import type { Principal } from "../auth/mod.ts";
+import type { CallGate, RouteTarget } from "./route_context.ts";
+
+export class RequestTarget implements RouteTarget, Client {
+  readonly path: string;
+  readonly query: string;
+  readonly gate: CallGate | undefined;
+  readonly #request: Request;
+  readonly #environment: RequestEnvironment | undefined;
+  #wasAsked = false;
+
+  constructor(
+    request: Request,
+    environment: RequestEnvironment | undefined,
+    { path, query }: { readonly path: string; readonly query: string },
+    gate: CallGate | undefined,
+  ) {
+    this.path = path;
+    this.query = query;
+    this.gate = gate;
+    this.#request = request;
+    this.#environment = environment;
+  }
+
+  get client(): Client {
+    return this;
+  }
+
+  get principal(): Principal | undefined {
+    return this.#environment?.principal;
+  }
+
+  get name(): string {
+    return this.principal?.name ?? this.#environment?.address?.() ?? "";
+  }
+
+  get signal(): AbortSignal {
+    return this.#request.signal;
+  }
+
+  /**
+   * Whether the client has disconnected. The first check always returns false, which avoids
+   * creating the abort signal for the many requests that finish before a second check.
+   */
+  get hasGone(): boolean {
+    if (this.#wasAsked) return this.signal.aborted;
+    this.#wasAsked = true;
+    return false;
+  }
+}

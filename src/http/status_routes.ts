@@ -1,0 +1,115 @@
+// Handlers for the status routes: index, health checks, metrics, API documentation, cluster view
+// and state hashes. Their requests are validated without a schema.
+
+import { wantsPage } from "./dashboard/routes.ts";
+import { failureResponse, RequestError } from "./problem.ts";
+import { RequestHeaders, timeoutMsOf } from "./request_headers.ts";
+import { parseQuery } from "./request_key.ts";
+import type { Handler, Route, RouteHost } from "./route.ts";
+
+/**
+ * Default timeout for state hashes. A million keys take one or two seconds, or longer under load.
+ */
+const HASH_TIMEOUT_MS = 30_000;
+/** CSP of the docs page, which contains only text and an inline style. */
+const DOCS_POLICY = "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; " +
+  "form-action 'none'; frame-ancestors 'none'";
+
+/** Creates a handler for a route that takes no query parameters. */
+function bare(
+  answer: (host: RouteHost, request: Request) => Response | Promise<Response>,
+): Handler {
+  return (request, host, { query }) => {
+    parseQuery(query, []);
+    return answer(host, request);
+  };
+}
+
+/**
+ * Handles `GET /`: serves the dashboard to browsers, and a plain-text route index to other clients.
+ */
+export const index = (routes: readonly Route[]): Handler =>
+  bare(({ dashboard }, request) => {
+    if (wantsPage(request)) return dashboard.page(request);
+    const lines = routes.map(({ method, path, text, takes }) => {
+      const place = `${method.padEnd(6)} ${path.replace(/\{(\w+)\}/g, ":$1")}`;
+      return `${place.padEnd(47)} ${text}${takes === undefined ? "" : `: ${takes}`}`;
+    });
+    const text = `Pontoon
+
+curl -X PUT --data-binary hello URL/key/greeting
+curl URL/key/greeting
+
+${lines.join("\n")}
+`;
+    const headers = { "content-type": "text/plain; charset=UTF-8", "vary": "accept" };
+    return new Response(text, { headers });
+  });
+
+export const live: Handler = bare(() => Response.json({ live: true }));
+
+export const ready: Handler = bare(({ service }) => {
+  const readiness = service.ready();
+  return Response.json(readiness, { status: readiness.ready ? 200 : 503 });
+});
+
+export const stoppable: Handler = bare(async ({ service }) => {
+  const answer = await service.stoppable();
+  return Response.json(answer, { status: answer.stoppable ? 200 : 503 });
+});
+
+export const cluster: Handler = bare(({ service }) => Response.json(service.cluster()));
+
+/** Handles `GET /metrics`. `partitions=true` or `false` forces per-partition metrics on or off. */
+export const metrics: Handler = async (_request, { service, watches }, { query }) => {
+  const wish = parseQuery(query, ["partitions"]).get("partitions");
+  if (wish !== undefined && wish !== "true" && wish !== "false") {
+    throw new RequestError("invalid-parameter", `partitions=${wish}: must be true or false`);
+  }
+  service.meters.watchers = watches.count;
+  const { metricsDocument } = await import("./metrics.ts");
+  const { contentType, text } = await metricsDocument(
+    service,
+    wish === undefined ? undefined : wish === "true",
+  );
+  return new Response(text, { headers: { "content-type": contentType } });
+};
+
+export const openapi: Handler = bare(async ({ description }) => {
+  const headers = { "content-type": "application/json" };
+  return new Response(await description.json(), { headers });
+});
+
+export const docs: Handler = bare(async ({ description }) =>
+  new Response(await description.page(), {
+    headers: {
+      "content-type": "text/html; charset=utf-8",
+      "content-security-policy": DOCS_POLICY,
+      "x-content-type-options": "nosniff",
+    },
+  })
+);
+
+/** Handles `GET /cluster/hash`. Rejects with `RequestError`. */
+export const hashes: Handler = async (request, { service }, { path, query }) => {
+  const parameters = parseQuery(query, ["partition", "applied"]);
+  const headers = new RequestHeaders(request.headers);
+  const timeoutMs = timeoutMsOf(headers.timeoutMs, HASH_TIMEOUT_MS);
+  const partition = wholeNumber(parameters, "partition");
+  const applied = wholeNumber(parameters, "applied");
+  if (partition === undefined && applied !== undefined) {
+    throw new RequestError("invalid-parameter", "applied requires the partition parameter");
+  }
+  const wanted = partition === undefined ? undefined : { partition, applied: applied ?? 0 };
+  const answer = await service.stateHashes(wanted, { forward: "never", timeoutMs });
+  if (!answer.ok) return failureResponse(answer, path, false);
+  return Response.json({ node: answer.nodeId, partitions: answer.partitions });
+};
+
+function wholeNumber(parameters: ReadonlyMap<string, string>, name: string): number | undefined {
+  const text = parameters.get(name);
+  if (text === undefined) return undefined;
+  const value = /^\d{1,16}$/.test(text) ? Number(text) : NaN;
+  if (Number.isSafeInteger(value)) return value;
+  throw new RequestError("invalid-parameter", `${name}=${text}: must be a non-negative integer`);
+}

@@ -1,0 +1,196 @@
+// Address discovery for members whose addresses have changed. A node announces its addresses at
+// every start, and searches the seed addresses for members that it cannot reach. Discovery never
+// admits a node and does not trust responses: the connection handshake proves a member's identity.
+
+import { utf8Bytes } from "../../base/bytes.ts";
+import type { LogIndex, NodeId } from "../../base/ids.ts";
+import type { Address } from "../../platform/ports.ts";
+import { decodeMap, type MemberDetails, sameDetails } from "../../partition/mod.ts";
+import { HANDSHAKE_TIMEOUT_MS } from "../../transport/mod.ts";
+import type { MetaProposals } from "../routing/meta_proposals.ts";
+import { askAddress, pause } from "./bootstrap.ts";
+import type { ControlAnswer } from "./control_messages.ts";
+import type { NodeRecordKeeper } from "./node_metadata.ts";
+import type { MoveStarter } from "./rebalancer.ts";
+import type { NodeParts } from "../routing/node_deps.ts";
+
+export interface MembershipParts extends NodeParts {
+  readonly details: MemberDetails;
+  readonly keeper: NodeRecordKeeper;
+  readonly metaProposals: MetaProposals;
+  readonly planner: MoveStarter;
+  /** Signal that aborts when the node stops. */
+  readonly stopping: AbortSignal;
+}
+
+const ANNOUNCE_INTERVAL_MS = 1000;
+/**
+ * Retry interval after a rejected announcement. It is long because each attempt costs the meta
+ * group a log entry.
+ */
+const REFUSED_INTERVAL_MS = 10_000;
+const ANNOUNCE_TIMEOUT_MS = 5000;
+/** Timeout for a proposal made on behalf of another node. */
+const RELAY_TIMEOUT_MS = 1500;
+/**
+ * Time after which no announcement from this node's previous process can still be in flight, even
+ * through a relay.
+ */
+const SETTLED_MS = HANDSHAKE_TIMEOUT_MS + RELAY_TIMEOUT_MS;
+/** Timeout for each of the two steps of `otherLife`. */
+const OTHER_LIFE_MS = 1000;
+const LOOK_INTERVAL_MS = 1000;
+const LOOK_INTERVAL_MS_MAX = 5000;
+
+/**
+ * Returns the address of another process that has this node's ID, which means that it runs on a
+ * copy of this data directory. Call before the replicas start: two processes that vote under one ID
+ * can lose acknowledged writes. The function asks the seeds for this node's address in the cluster
+ * map, and then asks that address for its identity.
+ */
+export async function otherLife(
+  parts: MembershipParts,
+  seeds: readonly Address[],
+): Promise<Address | undefined> {
+  const { clock } = parts;
+  const { nodeId, clusterId, bootNonce } = parts.keeper.record;
+  const places = new Map<Address, LogIndex>();
+  const asking = seeds.map(async (seed) => {
+    const answer = await askAddress(parts.transport, seed, { ask: "map" });
+    if (!answer?.ok || answer.clusterId !== clusterId || answer.map === undefined) return;
+    const { members, epoch } = decodeMap(utf8Bytes(answer.map));
+    const peer = members.find((member) => member.nodeId === nodeId)?.peer;
+    if (peer !== undefined) places.set(peer, Math.max(epoch, places.get(peer) ?? 0));
+  });
+  // A map that cannot be decoded is skipped.
+  await Promise.race([Promise.allSettled(asking), pause(clock, OTHER_LIFE_MS)]);
+  const newest = [...places].toSorted(([, a], [, b]) => b - a)[0]?.[0];
+  if (newest === undefined) return undefined;
+  const identity = await Promise.race([
+    askAddress(parts.transport, newest, { ask: "identity" }).then((answer) => answer?.identity),
+    pause(clock, OTHER_LIFE_MS),
+  ]);
+  // Compare nonces, not addresses: another address may reach this process, and this node's own host
+  // name may reach another.
+  const isOther = identity?.nodeId === nodeId && identity.bootNonce !== undefined &&
+    identity.bootNonce !== bootNonce;
+  return isOther ? newest : undefined;
+}
+
+/**
+ * Proposes this node's addresses to the meta group, even if the local map already has them, because
+ * that map may be out of date. Repeats the announcement once if the map differs shortly afterwards.
+ * It stops there because two processes with one ID would otherwise overwrite each other
+ * indefinitely.
+ */
+export async function announce(parts: MembershipParts, seeds: readonly Address[]): Promise<void> {
+  const { clock, details, topology } = parts;
+  const { nodeId } = parts.keeper.record;
+  let announcements = 0;
+  announceByCalls(parts, seeds, () => announcements > 0);
+  let lastRefusal = "";
+  while (!parts.stopping.aborted) {
+    let pauseMs = ANNOUNCE_INTERVAL_MS;
+    const member = topology.member(nodeId);
+    if (announcements > 0 && (member === undefined || sameDetails(member, details))) return;
+    if (member !== undefined) {
+      const command = { kind: "updateMember", nodeId, details } as const;
+      const result = await parts.metaProposals.propose(command, ANNOUNCE_TIMEOUT_MS);
+      if (result.ok) {
+        parts.hosting.mapWasAt(result.epoch);
+        if (++announcements === 2) return;
+        pauseMs = SETTLED_MS;
+      } else if (!("outcome" in result)) {
+        pauseMs = REFUSED_INTERVAL_MS;
+        if (result.detail !== lastRefusal) {
+          lastRefusal = result.detail;
+          parts.log.log("warn", "the cluster rejected this node's addresses", {
+            event: "node.addresses_rejected",
+            reason: result.detail,
+          });
+        }
+      }
+    }
+    await pause(clock, pauseMs);
+  }
+}
+
+/**
+ * Announces this node through control requests while it cannot reach the meta group's leader. The
+ * response to a proposal arrives on a connection that the other node dials, which fails while that
+ * node has an old address. A control response uses the request's own connection.
+ */
+async function announceByCalls(
+  parts: MembershipParts,
+  seeds: readonly Address[],
+  isAnnounced: () => boolean,
+): Promise<void> {
+  const { clock, details, topology } = parts;
+  const { nodeId } = parts.keeper.record;
+  for (let i = 0;; i++) {
+    await pause(clock, ANNOUNCE_INTERVAL_MS);
+    if (isAnnounced() || parts.stopping.aborted) return;
+    if (hearsMetaLeader(parts) || topology.member(nodeId) === undefined) continue;
+    const others = topology.map.members.filter((member) => member.nodeId !== nodeId);
+    const sources = [...new Set([...seeds, ...others.map(({ peer }) => peer)])];
+    if (sources.length === 0) continue;
+    await askAddress(parts.transport, sources[i % sources.length], {
+      ask: "moved",
+      nodeId,
+      details,
+    });
+  }
+}
+
+/** Returns whether the meta group's leader is known and connected in both directions. */
+export function hearsMetaLeader({ keeper, leaders, transport }: MembershipParts): boolean {
+  const leader = leaders.metaLeader();
+  if (leader === keeper.record.nodeId) return true;
+  return leader !== undefined && transport.isUp(leader) && transport.isHeard(leader);
+}
+
+/**
+ * Handles a member's announcement: dials the new address immediately and proposes it to the meta
+ * group.
+ */
+export async function takeAnnouncement(
+  parts: MembershipParts,
+  nodeId: NodeId,
+  details: MemberDetails,
+): Promise<ControlAnswer> {
+  if (parts.topology.member(nodeId) === undefined) {
+    return { ok: false, reason: `node ${nodeId} is not a member` };
+  }
+  parts.transport.seenAt(nodeId, details.peer);
+  const command = { kind: "updateMember", nodeId, details } as const;
+  const result = await parts.metaProposals.propose(command, RELAY_TIMEOUT_MS);
+  return result.ok ? { ok: true } : { ok: false, reason: result.detail };
+}
+
+/**
+ * While a member is unreachable, asks each seed address for its identity and dials the members that
+ * it finds. After all addresses of a cluster have changed, the map can be corrected only once a
+ * quorum has reconnected in this way.
+ */
+export async function findMoved(parts: MembershipParts, seeds: readonly Address[]): Promise<void> {
+  const { clock, topology } = parts;
+  const answeredBy = new Map<Address, NodeId>();
+  let pauseMs = LOOK_INTERVAL_MS;
+  while (!parts.stopping.aborted) {
+    await pause(clock, pauseMs);
+    const { nodeId: own, clusterId } = parts.keeper.record;
+    const isWhole = topology.map.members.every(({ nodeId }) =>
+      nodeId === own || parts.transport.isUp(nodeId)
+    );
+    pauseMs = isWhole ? LOOK_INTERVAL_MS : Math.min(LOOK_INTERVAL_MS_MAX, pauseMs * 1.5);
+    if (isWhole) continue;
+    await Promise.all(seeds.map(async (seed) => {
+      const last = answeredBy.get(seed);
+      if (last !== undefined && parts.transport.isUp(last)) return;
+      const identity = (await askAddress(parts.transport, seed, { ask: "identity" }))?.identity;
+      if (identity === undefined || identity.clusterId !== clusterId) return;
+      answeredBy.set(seed, identity.nodeId);
+      parts.transport.seenAt(identity.nodeId, seed);
+    }));
+  }
+}

@@ -1,0 +1,156 @@
+// Raises the cluster's feature level (`base/levels.ts`) after a rolling upgrade. The level rises
+// once every member supports a higher one, either on an operator's request or after a delay since
+// the last upgrade. Until then, any node can be downgraded.
+//
+// This node learns the supported levels from its peer connections. The proposal lists the members
+// that were checked, so it fails if another member has joined since.
+
+import { Level } from "../../base/levels.ts";
+import type { NodeId } from "../../base/ids.ts";
+import type { MetaResult } from "../../partition/mod.ts";
+import { type Accepted, acceptedOr, type MetaProposals } from "../routing/meta_proposals.ts";
+import { failure } from "../errors.ts";
+import type { Failure, LevelView } from "../api_types.ts";
+import type { NodeParts } from "../routing/node_deps.ts";
+
+/** Interval between checks of the members' levels. */
+const LOOK_INTERVAL_MS = 500;
+const PROPOSAL_TIMEOUT_MS = 5000;
+
+interface LevelKeeperParts extends NodeParts {
+  /** The highest level that this node supports. */
+  readonly newest: number;
+  /** Delay between the last upgrade and the automatic raise. Infinity disables it. */
+  readonly raiseAfterMs: number;
+  readonly metaProposals: MetaProposals;
+}
+
+interface Known {
+  readonly level: number;
+  /** Time at which the member was first seen at this level. */
+  readonly sinceMs: number;
+}
+
+export class LevelKeeper {
+  readonly #parts: LevelKeeperParts;
+  /** The level that each member was last seen to support. Unreachable members keep their entry. */
+  readonly #known = new Map<NodeId, Known>();
+  #nextLookMs = 0;
+  #proposing = false;
+
+  constructor(parts: LevelKeeperParts) {
+    this.#parts = parts;
+  }
+
+  /**
+   * Records the members' levels and, on the meta group's leader, raises the level when that is due.
+   * Call on every tick.
+   */
+  tick(): void {
+    const { clock, raiseAfterMs, topology } = this.#parts;
+    const nowMs = clock.monotonicMs();
+    if (nowMs < this.#nextLookMs || topology.map.level >= this.#parts.newest) return;
+    this.#nextLookMs = nowMs + LOOK_INTERVAL_MS;
+    this.#look(nowMs);
+    const level = this.#common();
+    if (level === undefined || level <= topology.map.level || this.#proposing) return;
+    const leadsMeta = this.#parts.hosting.meta()?.replica.isLeader ?? false;
+    if (!leadsMeta || nowMs < this.#lastUpgradeMs() + raiseAfterMs) return;
+    this.#proposing = true;
+    this.#propose(level, PROPOSAL_TIMEOUT_MS).finally(() => this.#proposing = false);
+  }
+
+  /** Raises the cluster to the highest level that all members support, without the delay. */
+  async raise(timeoutMs: number): Promise<Accepted | Failure> {
+    const { topology } = this.#parts;
+    const level = this.#common();
+    const heldBackBy = this.#heldBackBy();
+    if (level === undefined || (level <= topology.map.level && heldBackBy.length > 0)) {
+      const names = heldBackBy.map(({ name, level }) =>
+        level === undefined
+          ? `${name}, which is unreachable`
+          : `${name}, which supports only level ${level}`
+      );
+      return failure("conflict", "none", `the feature level is held back by ${names.join("; ")}`);
+    }
+    return acceptedOr(await this.#propose(level, timeoutMs));
+  }
+
+  /** Returns the feature level section of `GET /cluster`. */
+  view(): LevelView {
+    const { topology, newest, clock, raiseAfterMs } = this.#parts;
+    const { level } = topology.map;
+    const heldBackBy = this.#heldBackBy();
+    const next = this.#common();
+    if (next === undefined || next <= level || raiseAfterMs === Infinity) {
+      return { level, newest, heldBackBy };
+    }
+    const waitsMs = this.#lastUpgradeMs() + raiseAfterMs - clock.monotonicMs();
+    return { level, newest, heldBackBy, raisesInMs: Math.max(0, Math.round(waitsMs)) };
+  }
+
+  /**
+   * Returns the level that a member supports, capped at this node's own, or undefined if it is not
+   * connected.
+   */
+  #levelOf(nodeId: NodeId): number | undefined {
+    const { newest, transport } = this.#parts;
+    return nodeId === this.#parts.nodeId ? newest : transport.versionOf(nodeId);
+  }
+
+  /**
+   * Returns the highest level that every member supports, or undefined if any member is
+   * unreachable, even a dead one.
+   */
+  #common(): number | undefined {
+    let common: number = this.#parts.newest;
+    for (const { nodeId } of this.#parts.topology.map.members) {
+      const level = this.#levelOf(nodeId);
+      if (level === undefined) return undefined;
+      common = Math.min(common, level);
+    }
+    return common;
+  }
+
+  #heldBackBy(): LevelView["heldBackBy"] {
+    const { topology, newest } = this.#parts;
+    if (topology.map.level >= newest) return [];
+    const all = topology.map.members.flatMap(({ nodeId, name }) => {
+      const level = this.#levelOf(nodeId);
+      if (level === undefined) return [{ name }];
+      return level < newest ? [{ name, level }] : [];
+    });
+    return all.sort((a, b) => a.name < b.name ? -1 : 1);
+  }
+
+  #look(nowMs: number): void {
+    const { members } = this.#parts.topology.map;
+    for (const { nodeId } of members) {
+      const level = this.#levelOf(nodeId);
+      if (level === undefined || level === this.#known.get(nodeId)?.level) continue;
+      this.#known.set(nodeId, { level, sinceMs: nowMs });
+    }
+    for (const nodeId of this.#known.keys()) {
+      if (!members.some((member) => member.nodeId === nodeId)) this.#known.delete(nodeId);
+    }
+  }
+
+  /**
+   * Returns the time of the last upgrade seen. These times are not stored, so it is never before
+   * this node's start.
+   */
+  #lastUpgradeMs(): number {
+    return Math.max(...[...this.#known.values()].map(({ sinceMs }) => sinceMs));
+  }
+
+  async #propose(level: number, timeoutMs: number): Promise<MetaResult | Failure> {
+    const { topology, metaProposals, log } = this.#parts;
+    const members = topology.map.members.map(({ nodeId }) => nodeId);
+    if (level === Level.First) return { ok: true, changed: false, epoch: topology.epoch };
+    const result = await metaProposals.propose({ kind: "raiseLevel", level, members }, timeoutMs);
+    if (result.ok) {
+      log.log("info", "cluster feature level raised", { event: "cluster.level_raised", level });
+    }
+    return result;
+  }
+}

@@ -1,0 +1,112 @@
+// Periodic maintenance of a node's replicas: reports damaged replicas, requests missing snapshots,
+// triggers snapshots so that the shared WAL can be truncated, and transfers leadership away while
+// the disk is full.
+
+import { META_PARTITION } from "../../base/ids.ts";
+import { LOG_SIZE_BYTES_MAX, WAL_SEGMENT_SIZE_BYTES } from "../../base/limits.ts";
+import type { Wal } from "../../wal/mod.ts";
+import { encodeReplicaRequest, RequestKind } from "../peer_codec.ts";
+import { giveLeadershipAway } from "./leadership_drain.ts";
+import type { MemberWatch } from "./liveness.ts";
+import type { ClusterHealth } from "./cluster_health.ts";
+import type { NodeParts } from "../routing/node_deps.ts";
+
+/** Interval between damage reports and snapshot requests. */
+const HELP_INTERVAL_TICKS = 20;
+/** Timeout of a damage report or snapshot request. */
+const HELP_TIMEOUT_MS = 1000;
+/** Interval between checks of the WAL's size. */
+const LOG_SIZE_INTERVAL_TICKS = 40;
+/** Fixed cost of a snapshot (creating and syncing its file), expressed as bytes written. */
+const SNAPSHOT_COST_BYTES = 1024 * 1024;
+/**
+ * Snapshots are taken before the WAL reaches its size limit if they cost at most this fraction of
+ * its size.
+ */
+const EARLY_SNAPSHOTS_SHARE = 1 / 8;
+/** Interval between attempts to transfer leadership while the disk is full. */
+const DISK_HANDOVER_INTERVAL_MS = 2000;
+
+interface HousekeepingParts extends NodeParts {
+  readonly wal: Wal;
+  readonly memberWatch: MemberWatch;
+  readonly health: ClusterHealth;
+}
+
+export class Housekeeping {
+  readonly #parts: HousekeepingParts;
+  #ticks = 0;
+  #nextHandoverMs = 0;
+
+  constructor(parts: HousekeepingParts) {
+    this.#parts = parts;
+  }
+
+  /** Runs the tasks that are due. Call once per tick. */
+  tick(): void {
+    this.#ticks++;
+    if (this.#ticks % HELP_INTERVAL_TICKS === 0) this.#askForHelp();
+    if (this.#ticks % LOG_SIZE_INTERVAL_TICKS === 0) this.#releaseOldSegments();
+    if (this.#parts.wal.diskLow) this.#handOverForSpace();
+  }
+
+  /**
+   * Reports damaged replicas to the meta group, and requests a snapshot from the leader for each
+   * replica that needs one.
+   */
+  #askForHelp(): void {
+    const { topology, nodeId: own, hosting, health, transport } = this.#parts;
+    for (const { partition, replicaId } of hosting.unusable()) {
+      const body = encodeReplicaRequest(RequestKind.Suspect, partition, replicaId);
+      for (const { nodeId } of topology.map.partitions[META_PARTITION]?.replicas ?? []) {
+        if (nodeId === own) health.reportDamaged(partition, replicaId);
+        else transport.request(nodeId, body, HELP_TIMEOUT_MS);
+      }
+    }
+    for (const hosted of hosting.all()) {
+      const { partition, replicaId } = hosted;
+      if (hosted.kind !== "damaged" && hosted.replica.awaitingSnapshot) {
+        const leader = topology.nodeOf(partition, hosted.replica.leader);
+        const body = encodeReplicaRequest(RequestKind.SnapshotWanted, partition, replicaId);
+        if (leader !== undefined) transport.request(leader, body, HELP_TIMEOUT_MS);
+      }
+    }
+  }
+
+  /**
+   * Triggers snapshots of the groups that pin the oldest WAL segment, as a group with few writes
+   * does until its next snapshot. This happens when the WAL reaches `LOG_SIZE_BYTES_MAX`, or
+   * earlier if the snapshots are cheap.
+   */
+  #releaseOldSegments(): void {
+    const { wal, hosting } = this.#parts;
+    const { sizeBytes } = wal;
+    if (sizeBytes < WAL_SEGMENT_SIZE_BYTES) return;
+    const replicas = wal.oldestPins().map((group) => hosting.get(group))
+      .filter((hosted) => hosted !== undefined && hosted.kind !== "damaged")
+      .map(({ replica }) => replica);
+    const costBytes = replicas.reduce(
+      (sum, { snapshotSizeBytesMax }) => sum + SNAPSHOT_COST_BYTES + snapshotSizeBytesMax,
+      0,
+    );
+    if (sizeBytes < LOG_SIZE_BYTES_MAX && costBytes > sizeBytes * EARLY_SNAPSHOTS_SHARE) return;
+    for (const replica of replicas) replica.wantSnapshot();
+  }
+
+  /**
+   * Transfers leadership to nodes with free disk space, because a leader with a full disk rejects
+   * writes.
+   */
+  #handOverForSpace(): void {
+    const nowMs = this.#parts.clock.monotonicMs();
+    if (nowMs < this.#nextHandoverMs) return;
+    this.#nextHandoverMs = nowMs + DISK_HANDOVER_INTERVAL_MS;
+    const { topology, hosting, memberWatch } = this.#parts;
+    // A node that is also full would transfer it straight back, and every transfer pauses the
+    // group's writes.
+    giveLeadershipAway(hosting, (partition, replicaId) => {
+      const nodeId = topology.nodeOf(partition, replicaId);
+      return nodeId !== undefined && !memberWatch.isFull(nodeId);
+    });
+  }
+}

@@ -1,0 +1,141 @@
+// Rebalancer. Runs on the meta group's leader, where it starts replica moves for repairs, drains
+// and balancing, removes members that have finished leaving, and balances leaders. Every plan is
+// computed from the current map, so a later leader continues where this one stopped.
+
+import { META_PARTITION, type NodeId } from "../../base/ids.ts";
+import {
+  admitSteps,
+  isCalm,
+  type MetaCommand,
+  planLeaders,
+  planMoves,
+  receivers,
+} from "../../partition/mod.ts";
+import type { MetaProposals } from "../routing/meta_proposals.ts";
+import type { PlanView } from "../api_types.ts";
+import type { ClusterHealth } from "./cluster_health.ts";
+import type { LeaderTransfers } from "./leader_transfers.ts";
+import type { NodeParts } from "../routing/node_deps.ts";
+
+/** Interval between planning passes. */
+const PLAN_INTERVAL_MS = 500;
+/**
+ * Timeouts for a proposal to the meta group and for starting a leadership transfer. A later pass
+ * retries both.
+ */
+const PROPOSAL_TIMEOUT_MS = 2000;
+const TRANSFER_TIMEOUT_MS = 1000;
+const MOVE_LIMITS = { movesMax: 8, addingPerNodeMax: 2, calmAddingPerNodeMax: 1 };
+/**
+ * Minimum interval between non-urgent moves to the same node. Taking, sending and loading a
+ * snapshot slows a small machine, so such moves may use only a small part of its time.
+ */
+const CALM_MOVE_INTERVAL_MS = 2000;
+/**
+ * Minimum interval between leader balancing passes, which run only while no move is planned or in
+ * progress.
+ */
+const LEADER_BALANCE_INTERVAL_MS = 5000;
+
+interface MoveStarterParts extends NodeParts {
+  readonly health: ClusterHealth;
+  readonly metaProposals: MetaProposals;
+  readonly transfers: LeaderTransfers;
+}
+
+export class MoveStarter {
+  readonly #parts: MoveStarterParts;
+  #nextPlanMs = 0;
+  #nextLeadersMs = 0;
+  /** Whether proposals of the last plan are in flight. */
+  #planning = false;
+  /** For each node, the time at which this node last started a non-urgent move to it. */
+  readonly #calmMovesMs = new Map<NodeId, number>();
+  #ledMeta = false;
+  #lastPlan: PlanView | undefined;
+
+  constructor(parts: MoveStarterParts) {
+    this.#parts = parts;
+  }
+
+  /** The moves that remain to be started. Undefined unless this node leads the meta group. */
+  get plan(): PlanView | undefined {
+    return this.#lastPlan;
+  }
+
+  /** Returns whether this node leads the meta group and considers the member dead. */
+  isLost(nodeId: NodeId): boolean {
+    return this.#lastPlan !== undefined && this.#parts.health.status().dead.has(nodeId);
+  }
+
+  /** Runs a planning pass when one is due. Call on every tick. */
+  tick(): void {
+    const nowMs = this.#parts.clock.monotonicMs();
+    if (nowMs < this.#nextPlanMs) return;
+    this.#nextPlanMs = nowMs + PLAN_INTERVAL_MS;
+    const leads = this.#parts.hosting.meta()?.replica.isLeader ?? false;
+    if (leads && !this.#ledMeta) this.#parts.health.restartSilences();
+    this.#ledMeta = leads;
+    if (!leads) this.#lastPlan = undefined;
+    else if (!this.#planning) this.#plan(nowMs);
+  }
+
+  #plan(nowMs: number): void {
+    const { topology: { map }, health, log, leaders, metaProposals } = this.#parts;
+    const status = health.status();
+    const { steps, blocked } = planMoves(map, status);
+    for (const { partition, reason } of blocked) {
+      log.log("debug", "a required move is blocked", { event: "move.blocked", partition, reason });
+    }
+    const admitted = admitSteps(map, steps, MOVE_LIMITS, this.#resting(nowMs));
+    const commands: MetaCommand[] = admitted.map((step) => {
+      const { command, reason } = step;
+      log.log("info", "move", { event: "move.started", partition: command.partition, reason });
+      if (isCalm(step) && command.kind === "beginMove") {
+        for (const nodeId of receivers(map, command)) this.#calmMovesMs.set(nodeId, nowMs);
+      }
+      return command;
+    });
+    this.#lastPlan = { waiting: steps.length - commands.length, blocked };
+    for (const { nodeId, state } of map.members) {
+      if (state === "leaving" && !this.#holdsReplicas(nodeId)) {
+        commands.push({ kind: "removeMember", nodeId });
+      }
+    }
+    if (commands.length > 0) {
+      this.#planning = true;
+      Promise.all(commands.map((command) => metaProposals.propose(command, PROPOSAL_TIMEOUT_MS)))
+        .finally(() => this.#planning = false);
+      return;
+    }
+    health.forgetReplaced();
+    // Non-urgent moves are spaced out, so more may follow even when none is in progress.
+    if (steps.length > 0 || map.partitions.some(({ move }) => move !== undefined)) return;
+    if (nowMs >= this.#nextLeadersMs) {
+      this.#nextLeadersMs = nowMs + LEADER_BALANCE_INTERVAL_MS;
+      this.#transferLeaders(planLeaders(map, leaders.known(), status));
+    }
+  }
+
+  /** Returns the nodes that were the target of a non-urgent move within `CALM_MOVE_INTERVAL_MS`. */
+  #resting(nowMs: number): ReadonlySet<NodeId> {
+    for (const [nodeId, beganMs] of this.#calmMovesMs) {
+      if (nowMs - beganMs >= CALM_MOVE_INTERVAL_MS) this.#calmMovesMs.delete(nodeId);
+    }
+    return new Set(this.#calmMovesMs.keys());
+  }
+
+  #transferLeaders(planned: ReturnType<typeof planLeaders>): void {
+    const { topology, transfers } = this.#parts;
+    for (const { partition, to } of planned) {
+      const nodeId = topology.nodeOf(partition, to);
+      if (nodeId !== undefined) transfers.transfer(partition, nodeId, TRANSFER_TIMEOUT_MS);
+    }
+  }
+
+  #holdsReplicas(nodeId: NodeId): boolean {
+    const { index, map } = this.#parts.topology;
+    return index.hostedBy(nodeId).some(({ partition }) => partition !== META_PARTITION) ||
+      map.partitions[META_PARTITION].replicas.some((ref) => ref.nodeId === nodeId);
+  }
+}

@@ -1,0 +1,106 @@
+// A batch of independent writes to one partition, proposed together and acknowledged with one
+// response. The batch may be split over several log entries, so this class tracks the outcome of
+// each write.
+
+import type { LogIndex, PartitionId } from "../../base/ids.ts";
+import type { SharedResults } from "../../replica/state_machine.ts";
+import type { Changes, ProposalFailure } from "../../replica/proposals.ts";
+import type { Applied, Store } from "../../store/mod.ts";
+import { busy, failure, proposalFailure } from "../errors.ts";
+import type { ChangesAnswer, Failure, WriteAnswer } from "../api_types.ts";
+
+/** A run of consecutive writes that completed together. */
+interface Ended {
+  readonly end: number;
+  readonly answerAt: (place: number) => WriteAnswer | Failure;
+}
+
+export interface ChangesParts {
+  readonly partition: PartitionId;
+  /** The encoded writes, each prefixed with its length and stamped with the partition time. */
+  readonly data: Uint8Array;
+  readonly count: number;
+  readonly shares: boolean;
+  readonly deadlineMs: number;
+  readonly store: Store;
+  /** Called once, with a failure if all writes failed. */
+  settle(answer: ChangesAnswer | Failure): void;
+}
+
+export class ChangesProposal implements Changes<Applied | undefined>, ChangesAnswer {
+  readonly ok = true;
+  readonly #parts: ChangesParts;
+  /** Completed runs, ordered by position in the batch. */
+  readonly #ended: Ended[] = [];
+  #left: number;
+  /** The failure to report for the batch. One with an unknown outcome takes precedence. */
+  #failure: Failure | undefined;
+  #failedCount = 0;
+
+  constructor(parts: ChangesParts) {
+    this.#parts = parts;
+    this.#left = parts.count;
+  }
+
+  get data(): Uint8Array {
+    return this.#parts.data;
+  }
+
+  get count(): number {
+    return this.#parts.count;
+  }
+
+  get shares(): boolean {
+    return this.#parts.shares;
+  }
+
+  get deadlineMs(): number {
+    return this.#parts.deadlineMs;
+  }
+
+  applied(
+    first: number,
+    count: number,
+    results: SharedResults<Applied | undefined>,
+    place: number,
+    _index: LogIndex,
+  ): void {
+    const { partition } = this.#parts;
+    const { timeMs } = this.#parts.store;
+    this.#end(first, count, (at) => {
+      const applied = results.at(place + at - first);
+      if (applied?.result.kind === "busy") return busy(applied.result.keys);
+      if (applied !== undefined) return { ok: true, partition, applied, timeMs };
+      return failure("internal", "unknown", "the entry was applied without a result");
+    });
+  }
+
+  failed(first: number, count: number, failure: ProposalFailure): void {
+    const answer = proposalFailure(failure);
+    if (this.#failure === undefined || answer.outcome === "unknown") this.#failure = answer;
+    this.#failedCount += count;
+    this.#end(first, count, () => answer);
+  }
+
+  /**
+   * The response: a single failure if every write failed, even across several entries, and
+   * otherwise the individual results.
+   */
+  get #answer(): ChangesAnswer | Failure {
+    return this.#failedCount === this.count ? this.#failure! : this;
+  }
+
+  #end(first: number, count: number, answerAt: Ended["answerAt"]): void {
+    const end = first + count;
+    const behind = this.#ended.findIndex((one) => one.end > end);
+    this.#ended.splice(behind < 0 ? this.#ended.length : behind, 0, { end, answerAt });
+    this.#left -= count;
+    if (this.#left === 0) this.#parts.settle(this.#answer);
+  }
+
+  at(place: number): WriteAnswer | Failure {
+    let part = 0;
+    while (place >= this.#ended[part].end) part++;
+    return this.#ended[part].answerAt(place);
+  }
+}

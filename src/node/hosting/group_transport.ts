@@ -1,0 +1,40 @@
+// Transport adapter for one Raft group: maps replica IDs to nodes, and sends messages and snapshots
+// to them.
+
+import type { PartitionId, ReplicaId } from "../../base/ids.ts";
+import type { Message } from "../../raft/mod.ts";
+import type { ReplicaLinks, SnapshotFile } from "../../replica/storage_interfaces.ts";
+import type { Transport } from "../../transport/mod.ts";
+import type { Topology } from "../topology.ts";
+import type { SharedGroupSnapshots } from "../../replica/group_storage.ts";
+import type { SnapshotTransfers } from "./snapshot_transfers.ts";
+
+interface GroupLinksParts {
+  readonly topology: Topology;
+  readonly transport: Transport;
+  readonly snapshotTransfers: SnapshotTransfers;
+  readonly snapshots: SharedGroupSnapshots;
+}
+
+export class GroupLinks implements ReplicaLinks {
+  readonly #group: PartitionId;
+  readonly #parts: GroupLinksParts;
+
+  constructor(group: PartitionId, parts: GroupLinksParts) {
+    this.#group = group;
+    this.#parts = parts;
+  }
+
+  send(to: ReplicaId, message: Message): boolean {
+    const { topology, transport } = this.#parts;
+    const nodeId = topology.nodeOf(this.#group, to);
+    return nodeId !== undefined && transport.sendRaft(nodeId, this.#group, message);
+  }
+
+  sendSnapshot(to: ReplicaId, file: SnapshotFile, message: Message): Promise<boolean> {
+    const { topology, snapshots, snapshotTransfers } = this.#parts;
+    const nodeId = topology.nodeOf(this.#group, to);
+    if (nodeId === undefined) return Promise.resolve(false);
+    return snapshotTransfers.send(nodeId, this.#group, snapshots.storedFile(file), message);
+  }
+}

@@ -1,0 +1,41 @@
+// Types for the replicas that a node hosts, each with its state machine and snapshot files.
+
+import type { PartitionId, ReplicaId } from "../../base/ids.ts";
+import type { MetaMachine, MetaResult } from "../../partition/mod.ts";
+import type { SharedGroupSnapshots } from "../../replica/group_storage.ts";
+import type { Replica } from "../../replica/replica.ts";
+import type { StoreMachine } from "../../store/mod.ts";
+import type { DataPartition } from "./data_partition.ts";
+
+interface HostedBase {
+  readonly partition: PartitionId;
+  readonly replicaId: ReplicaId;
+  readonly snapshots: SharedGroupSnapshots;
+}
+
+/** A replica of a data partition. */
+export interface HostedData extends HostedBase {
+  readonly kind: "data";
+  // deno-lint-ignore no-explicit-any -- the driver is generic in what its machine returns
+  readonly replica: Replica<any>;
+  readonly machine: StoreMachine;
+  readonly data: DataPartition;
+}
+
+/** A replica of the meta group. */
+export interface HostedMeta extends HostedBase {
+  readonly kind: "meta";
+  readonly replica: Replica<MetaResult>;
+  readonly machine: MetaMachine;
+}
+
+/**
+ * A replica whose log lost acknowledged data. It does not run, and waits to be replaced (invariant:
+ * damaged-replica-never-votes).
+ */
+interface HostedDamaged extends HostedBase {
+  readonly kind: "damaged";
+  readonly reason: string;
+}
+
+export type Hosted = HostedData | HostedMeta | HostedDamaged;

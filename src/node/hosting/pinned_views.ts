@@ -1,0 +1,162 @@
+// Pinned views: the copy-on-write clones of partitions that snapshot scans read page by page
+// (invariant: pinned-views). This module bounds their number, lifetime and memory. A view retains
+// the records that were replaced after it was taken.
+//
+// A snapshot is pinned until its scan releases it. A released snapshot no longer counts against any
+// limit, but stays readable until it has to be evicted, because a client may retry the last page,
+// read the items of a large collection on that page, or resume a scan that it abandoned.
+
+import type { LogIndex, PartitionId } from "../../base/ids.ts";
+import {
+  MOMENTS_KEPT_MAX,
+  MOMENTS_OUTLIVED_BYTES_MAX,
+  MOMENTS_PER_TOKEN_MAX,
+} from "../../base/limits.ts";
+import type { Clock, TimerHandle } from "../../platform/ports.ts";
+import { Store, type StoreState } from "../../store/mod.ts";
+import { parseMomentOwner } from "../cut_name.ts";
+
+export interface KeptState {
+  readonly store: Store;
+  readonly appliedIndex: LogIndex;
+  /** The partition time at which the view was taken. */
+  readonly timeMs: number;
+}
+
+interface View extends KeptState {
+  readonly state: StoreState;
+  /** Whether the validation round found the partition unchanged. */
+  isProven: boolean;
+  timer: TimerHandle;
+}
+
+/** The views of one snapshot on this node. */
+interface Snapshot {
+  readonly name: string;
+  readonly owner: string | undefined;
+  readonly views: Map<PartitionId, View>;
+  isPinned: boolean;
+  /** The sequence number of the latest read, or 0 if the snapshot was never read. */
+  lastRead: number;
+}
+
+/** How long a view is kept before its first read, which never comes if its coordinator fails. */
+const UNREAD_MS_MAX = 10_000;
+/** How long a view is kept after a read, while the client processes the page. */
+const IDLE_MS_MAX = 300_000;
+const MEMORY_CHECK_INTERVAL_MS = 1_000;
+
+export class KeptMoments {
+  readonly #clock: Pick<Clock, "setTimer">;
+  readonly #snapshots = new Map<string, Snapshot>();
+  #reads = 0;
+  #isWatched = false;
+
+  constructor(clock: Pick<Clock, "setTimer">) {
+    this.#clock = clock;
+  }
+
+  /** The names of the snapshots that have not been released. */
+  get pinned(): string[] {
+    return [...this.#snapshots.values()].filter(({ isPinned }) => isPinned).map(({ name }) => name);
+  }
+
+  /** Takes a view of `source`. Returns false if the node or the owner has too many pinned snapshots. */
+  keep(
+    moment: string,
+    partition: PartitionId,
+    source: Store,
+    { appliedIndex, timeMs }: Omit<KeptState, "store">,
+  ): boolean {
+    this.drop(moment, partition); // A repeated request replaces the view.
+    const snapshot = this.#snapshots.get(moment) ?? this.#admit(moment);
+    if (snapshot === undefined) return false;
+    const state = source.freeze();
+    const store = new Store(state);
+    store.documentSizeBytesMax = source.documentSizeBytesMax;
+    const timer = this.#clock.setTimer(UNREAD_MS_MAX, () => this.drop(moment, partition));
+    snapshot.views.set(partition, { store, appliedIndex, timeMs, state, timer, isProven: false });
+    if (!this.#isWatched) this.#watchMemory();
+    return true;
+  }
+
+  /** Makes a view readable. A leader whose response was lost has an unproven view of another index. */
+  prove(moment: string, partition: PartitionId): void {
+    const view = this.#snapshots.get(moment)?.views.get(partition);
+    if (view !== undefined) view.isProven = true;
+  }
+
+  /** Returns a view and restarts its idle timer, or returns undefined if the view is gone. */
+  get(moment: string, partition: PartitionId): KeptState | undefined {
+    const snapshot = this.#snapshots.get(moment);
+    const kept = snapshot?.views.get(partition);
+    if (!kept?.isProven) return undefined;
+    snapshot!.lastRead = ++this.#reads;
+    kept.timer.cancel();
+    kept.timer = this.#clock.setTimer(IDLE_MS_MAX, () => this.drop(moment, partition));
+    return kept;
+  }
+
+  /** Unpins a snapshot, so that a new snapshot may evict it. Ignores an unknown name. */
+  release(moment: string): void {
+    const snapshot = this.#snapshots.get(moment);
+    if (snapshot !== undefined) snapshot.isPinned = false;
+  }
+
+  /** Frees a view immediately. */
+  drop(moment: string, partition: PartitionId): void {
+    const views = this.#snapshots.get(moment)?.views;
+    const view = views?.get(partition);
+    if (views === undefined || view === undefined) return;
+    view.timer.cancel();
+    view.state.records.release();
+    views.delete(partition);
+    if (views.size === 0) this.#snapshots.delete(moment);
+  }
+
+  /** Adds a pinned snapshot. An owner at its own limit can evict only its own released snapshots. */
+  #admit(name: string): Snapshot | undefined {
+    const owner = parseMomentOwner(name);
+    const all = [...this.#snapshots.values()];
+    const own = all.filter((snapshot) => snapshot.owner === owner);
+    const isOwnerFull = owner !== undefined && own.length >= MOMENTS_PER_TOKEN_MAX;
+    if (isOwnerFull || all.length >= MOMENTS_KEPT_MAX) {
+      const victim = findEvictable(own) ?? (isOwnerFull ? undefined : findEvictable(all));
+      if (victim === undefined) return undefined;
+      for (const partition of [...victim.views.keys()]) this.drop(victim.name, partition);
+    }
+    const snapshot: Snapshot = { name, owner, views: new Map(), isPinned: true, lastRead: 0 };
+    this.#snapshots.set(name, snapshot);
+    return snapshot;
+  }
+
+  /** Checks the memory limit periodically for as long as there are views. */
+  #watchMemory(): void {
+    this.#isWatched = true;
+    this.#clock.setTimer(MEMORY_CHECK_INTERVAL_MS, () => {
+      this.#boundMemory();
+      this.#isWatched = false;
+      if (this.#snapshots.size > 0) this.#watchMemory();
+    });
+  }
+
+  /** Drops views until the rest fit the memory limit: released views first, then the largest. */
+  #boundMemory(): void {
+    const views = [...this.#snapshots.values()].flatMap(({ name, isPinned, views }) =>
+      Array.from(views, ([partition, { state }]) => {
+        return { name, partition, isPinned, sizeBytes: state.records.outlivedBytes };
+      })
+    ).sort((a, b) => Number(a.isPinned) - Number(b.isPinned) || b.sizeBytes - a.sizeBytes);
+    let totalBytes = views.reduce((total, { sizeBytes }) => total + sizeBytes, 0);
+    for (const { name, partition, sizeBytes } of views) {
+      if (totalBytes <= MOMENTS_OUTLIVED_BYTES_MAX) return;
+      if (sizeBytes > 0) this.drop(name, partition);
+      totalBytes -= sizeBytes;
+    }
+  }
+}
+
+/** Returns the released snapshot that was read least recently. */
+function findEvictable(snapshots: readonly Snapshot[]): Snapshot | undefined {
+  return snapshots.filter(({ isPinned }) => !isPinned).sort((a, b) => a.lastRead - b.lastRead)[0];
+}

@@ -1,0 +1,247 @@
+// Replica factory: loads a replica's state machine from its latest snapshot, and connects its Raft
+// driver to the node's WAL, transport and scheduler. It also holds the cross-group batching state
+// that all replicas share.
+
+import { assert } from "../../base/assert.ts";
+import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
+import { Level, levelOfEntry } from "../../base/levels.ts";
+import {
+  LOG_HELPING_WINDOWS_MAX,
+  LOG_WINDOW_BYTES_MAX,
+  LOG_WINDOW_BYTES_MIN,
+  LOG_WINDOW_BYTES_SHORT,
+} from "../../base/limits.ts";
+import {
+  decodeEpoch,
+  type Genesis,
+  GENESIS_INDEX,
+  initialMap,
+  MetaMachine,
+  type MetaResult,
+  UNKNOWN_MAP,
+} from "../../partition/mod.ts";
+import type { Platform } from "../../platform/ports.ts";
+import { NoticeBoard } from "../../replica/batching/commit_piggyback.ts";
+import type { StateMachine } from "../../replica/state_machine.ts";
+import type { ReplicaObserver } from "../../replica/replica.ts";
+import { ProposalRounds } from "../../replica/batching/proposal_batcher.ts";
+import { ReadRounds } from "../../replica/batching/read_index_batcher.ts";
+import { Replica } from "../../replica/replica.ts";
+import type { Scheduler } from "../../replica/scheduler.ts";
+import type { WindowLimits } from "../../replica/log_cache.ts";
+import type { SnapshotStore } from "../../snapshot/mod.ts";
+import { type Applied, StoreMachine } from "../../store/mod.ts";
+import type { Transport } from "../../transport/mod.ts";
+import type { Wal } from "../../wal/mod.ts";
+import { levelKnownBy, type NodeConfig } from "../config.ts";
+import type { Topology } from "../topology.ts";
+import type { Companions } from "./txn_sync_coalescer.ts";
+import { type Admission, DataPartition } from "./data_partition.ts";
+import type { Hosted } from "./hosted_replica.ts";
+import type { KeptMoments } from "./pinned_views.ts";
+import { SharedGroupLog, SharedGroupSnapshots } from "../../replica/group_storage.ts";
+import type { RecoveredReplica } from "./recovered_replica.ts";
+import { patienceOf } from "../timeout_multiplier.ts";
+import { GroupLinks } from "./group_transport.ts";
+import type { SnapshotTransfers } from "./snapshot_transfers.ts";
+
+interface ReplicaOpenerParts {
+  readonly platform: Platform;
+  readonly wal: Wal;
+  readonly store: SnapshotStore;
+  readonly scheduler: Scheduler;
+  readonly companions: Companions;
+  readonly topology: Topology;
+  readonly transport: Transport;
+  readonly snapshotTransfers: SnapshotTransfers;
+  readonly config: NodeConfig;
+  readonly nodeId: NodeId;
+  /** Admission control for client writes. */
+  readonly refusal: Admission;
+  readonly isMemoryShort: () => boolean;
+  readonly observer: ReplicaObserver;
+  readonly moments: KeptMoments;
+  /** The replicas on this node. */
+  readonly groups: ReadonlyMap<PartitionId, Hosted>;
+}
+
+export class ReplicaOpener {
+  readonly #parts: ReplicaOpenerParts;
+  /** The highest feature level that this node supports. No entry of a higher level may reach it. */
+  readonly #levelKnown: number;
+  readonly #proposalRounds: ProposalRounds;
+  readonly #readRounds: ReadRounds;
+  readonly #notices: NoticeBoard;
+
+  constructor(parts: ReplicaOpenerParts) {
+    this.#parts = parts;
+    this.#levelKnown = levelKnownBy(parts.config);
+    const { clock } = parts.platform;
+    this.#proposalRounds = new ProposalRounds(clock);
+    this.#readRounds = new ReadRounds(clock);
+    this.#notices = new NoticeBoard(clock, () => this.#proposalRounds.hasQueued);
+  }
+
+  /** Opens a replica. `genesis` is the genesis record if this is an initial node. */
+  async open(recovered: RecoveredReplica, genesis: Genesis | undefined): Promise<Hosted> {
+    const { group: partition, replicaId, damage } = recovered;
+    const { platform, store } = this.#parts;
+    const snapshots = new SharedGroupSnapshots(store, partition);
+    if (damage !== null) {
+      platform.log.log("error", "replica lost acknowledged data: it waits to be replaced", {
+        event: "replica.damaged",
+        partition,
+        replicaId,
+        reason: damage,
+      });
+      return { kind: "damaged", partition, replicaId, snapshots, reason: damage };
+    }
+    const base = { partition, replicaId, snapshots };
+    if (partition === META_PARTITION) {
+      const machine = new MetaMachine(genesis === undefined ? UNKNOWN_MAP : initialMap(genesis));
+      const whole = await this.#loadState(machine, recovered, snapshots, genesis);
+      const options = this.#options(recovered, snapshots, !whole);
+      const driven = { ...options, machine: this.#watched(machine) };
+      const replica = new Replica<MetaResult>(driven, recovered);
+      return { kind: "meta", ...base, replica, machine };
+    }
+    const machine = new StoreMachine(genesis?.level ?? Level.First, this.#levelKnown);
+    machine.store.documentSizeBytesMax = this.#parts.config.valueSizeBytesMax;
+    const whole = await this.#loadState(machine, recovered, snapshots, genesis);
+    const options = this.#options(recovered, snapshots, !whole);
+    const replica = new Replica<Applied>({ ...options, machine }, recovered);
+    const { topology, refusal } = this.#parts;
+    const levelAllowed = () => topology.map.level;
+    const data = new DataPartition(
+      replica,
+      machine,
+      platform.clock,
+      levelAllowed,
+      refusal,
+      this.#parts.moments,
+    );
+    return { kind: "data", ...base, replica, machine, data };
+  }
+
+  /**
+   * Loads the snapshot that precedes the log's entries. Returns false if it is missing or damaged.
+   */
+  async #loadState(
+    machine: StateMachine,
+    { snapshot, group }: RecoveredReplica,
+    snapshots: SharedGroupSnapshots,
+    genesis: Genesis | undefined,
+  ): Promise<boolean> {
+    if (snapshot.index <= GENESIS_INDEX && genesis !== undefined) return true;
+    if (snapshot.index === 0) return true;
+    const file = snapshots.find(snapshot.index);
+    if (file === undefined) return false;
+    try {
+      const loader = machine.beginLoad(file.sizeBytes);
+      for await (const chunk of snapshots.read(file)) loader.push(chunk);
+      loader.finish();
+      return true;
+    } catch (cause) {
+      this.#parts.platform.log.log("error", "snapshot is damaged: a new one will be fetched", {
+        event: "snapshot.refetching",
+        partition: group,
+        error: String(cause),
+      });
+      snapshots.markDamaged(file);
+      return false;
+    }
+  }
+
+  /** Returns a replica's options, except for its state machine. */
+  #options(
+    { group, replicaId }: RecoveredReplica,
+    snapshots: SharedGroupSnapshots,
+    awaitingSnapshot: boolean,
+  ) {
+    const { config, observer, platform, scheduler, snapshotTransfers, store, topology, wal } =
+      this.#parts;
+    const { companions, transport } = this.#parts;
+    return {
+      group,
+      id: replicaId,
+      log: new SharedGroupLog(wal, store, group, (entries) => companions.appended(entries)),
+      snapshots,
+      links: new GroupLinks(group, { topology, transport, snapshotTransfers, snapshots }),
+      clock: platform.clock,
+      random: platform.random,
+      logger: platform.log.with({ partition: group }),
+      observer,
+      wake: () => scheduler.wake(group),
+      join: () => scheduler.join(group),
+      afterFlush: (work: () => void) => scheduler.afterFlush(work),
+      proposalRounds: this.#proposalRounds,
+      readRounds: this.#readRounds,
+      notices: this.#notices,
+      awaitingSnapshot,
+      maySleep: () => this.#maySleep(group),
+      patience: patienceOf(topology.map),
+      snapshotLogBytes: config.snapshotLogBytes,
+      windowLimits: () => this.#windowLimits(),
+      epochOf: decodeEpoch,
+      onFatal: (reason: string, cause: unknown) => platform.process.fatal(reason, cause),
+    };
+  }
+
+  /** Returns one group's share of the node's memory for cached log entries. */
+  #windowLimits(): WindowLimits {
+    const groups = Math.max(1, this.#parts.groups.size);
+    const { config: { logWindowBytes }, isMemoryShort } = this.#parts;
+    const share = logWindowBytes ?? LOG_WINDOW_BYTES_MAX / groups;
+    const leastBytes = isMemoryShort() ? LOG_WINDOW_BYTES_SHORT : LOG_WINDOW_BYTES_MIN;
+    const bytesMax = logWindowBytes ?? Math.max(leastBytes, share);
+    return { bytesMax, helpingBytesMax: Math.max(bytesMax, LOG_HELPING_WINDOWS_MAX * share) };
+  }
+
+  /**
+   * Returns whether a group may quiesce: it has no pending move or background work, and all its
+   * members are connected in both directions.
+   */
+  #maySleep(partition: PartitionId): boolean {
+    const { groups, topology, nodeId, transport } = this.#parts;
+    const hosted = groups.get(partition);
+    if (hosted === undefined || hosted.kind === "damaged") return false;
+    const entry = topology.map.partitions[partition];
+    if (entry === undefined || entry.move !== undefined || entry.dropping.length > 0) return false;
+    if (hosted.kind === "data" && !hosted.data.maySleep()) return false;
+    const { voters, learners } = hosted.replica.configuration.confState;
+    return [...voters, ...learners].every((replicaId) => {
+      const member = topology.nodeOf(partition, replicaId);
+      return member === nodeId ||
+        member !== undefined && transport.isUp(member) && transport.isHeard(member);
+    });
+  }
+
+  /** Wraps the meta group's state machine so that every new map is passed to the topology. */
+  #watched(machine: MetaMachine): StateMachine<MetaResult> {
+    const { topology } = this.#parts;
+    const levelKnown = this.#levelKnown;
+    return {
+      apply: (index, term, data) => {
+        assert(
+          levelOfEntry(data) <= levelKnown,
+          "a node must never apply an entry above its feature level",
+        );
+        const result = machine.apply(index, term, data);
+        topology.offer(machine.map);
+        return result;
+      },
+      image: () => machine.image(),
+      beginLoad: () => {
+        const loader = machine.beginLoad();
+        return {
+          push: (chunk) => loader.push(chunk),
+          finish: () => {
+            loader.finish();
+            topology.offer(machine.map);
+          },
+        };
+      },
+      stateHash: () => machine.stateHash(),
+    };
+  }
+}

@@ -1,0 +1,183 @@
+// Participant side of two-phase commit (`routing/txn_coordinator.ts`). Runs on a partition's leader and
+// proposes `prepare` entries.
+//
+// Lock conflicts are resolved with wait-die, which prevents deadlock (invariant: wait-die). A
+// transaction that is at least as old as every holder and waiter of its locked keys waits for up to
+// `WAITING_MS_MAX`. Any other transaction is rejected with `busy`, and its coordinator retries it
+// with the original start time. A waiter also reserves its keys against younger transactions, so
+// that it does not starve.
+//
+// A prepare carries the transaction's age instead of its start time, so no clocks are compared
+// between nodes. The ages of holders and waiters are kept in memory only. Losing them causes extra
+// retries but is safe, because the locks themselves are replicated state.
+
+import type { Clock } from "../../platform/ports.ts";
+import type { ProposalOutcome } from "../../replica/proposals.ts";
+import {
+  type Applied,
+  decodeEnvelope,
+  encodeEnvelope,
+  type Key,
+  type Store,
+  touchedBy,
+} from "../../store/mod.ts";
+import { readsHistory, withoutHistory } from "../../store/txn/legacy_prepare.ts";
+import { isBinding } from "../../store/txn/participant_state.ts";
+import type { PrepareCommand } from "../../store/types.ts";
+import { busy, failure, proposalFailure } from "../errors.ts";
+import type { Failure, WriteAnswer } from "../api_types.ts";
+import type { LockGate } from "./txn_lock_gate.ts";
+import type { Standstill } from "./write_barrier.ts";
+
+export interface BallotParts {
+  readonly clock: Pick<Clock, "monotonicMs" | "setTimer">;
+  readonly store: Pick<Store, "transactions" | "holds">;
+  readonly gate: LockGate;
+  readonly standstill: Pick<Standstill, "isOn">;
+  /** Returns why an entry cannot be proposed now, if there is a reason. Does not check locks. */
+  refusal(envelope: Uint8Array): Failure | undefined;
+  propose(
+    envelope: Uint8Array,
+    deadlineMs: number,
+    settle: (outcome: ProposalOutcome<Applied | undefined>) => void,
+  ): void;
+  answerOf(applied: Applied): WriteAnswer | Failure;
+}
+
+/** Interval at which a waiting prepare rechecks its locks. */
+const LOOK_INTERVAL_MS = 1;
+/**
+ * Maximum wait for locks. It is below the one second after which other participants start
+ * recovering the transaction.
+ */
+const WAITING_MS_MAX = 600;
+/** Number of stale entries in `#holders` that are tolerated before a cleanup. */
+const LEFT_OVER_MAX = 1_000;
+
+/**
+ * Rejection of a prepare during a consistent cut. Queuing it would block the cut: its other
+ * participants cannot drain while it waits.
+ */
+const HELD_UP: Failure = {
+  ...failure("busy", "none", "writes are paused while a consistent cut is taken"),
+  keys: [],
+};
+
+interface Vote {
+  readonly envelope: Uint8Array;
+  readonly command: PrepareCommand;
+  readonly keys: readonly Key[];
+  /** Start time of the transaction, on this node's monotonic clock. */
+  readonly bornMs: number;
+  readonly deadlineMs: number;
+  readonly waitsUntilMs: number;
+  readonly settle: (answer: WriteAnswer | Failure) => void;
+}
+
+export class Ballot {
+  readonly #parts: BallotParts;
+  /** For each key, the start time of the last transaction that locked it. */
+  #holders = new Map<Key, number>();
+  /** For each key, the start time of the oldest transaction that waits for it. */
+  #waiting = new Map<Key, number>();
+
+  constructor(parts: BallotParts) {
+    this.#parts = parts;
+  }
+
+  /**
+   * Handles an encoded `prepare`, whose time field holds the transaction's age. `settle` receives
+   * the vote.
+   */
+  vote(
+    envelope: Uint8Array,
+    deadlineMs: number,
+    settle: (answer: WriteAnswer | Failure) => void,
+  ): void {
+    // The bytes may belong to a network buffer that will be reused.
+    const own = envelope.slice();
+    const { command, timeMs: ageMs } = decodeEnvelope(own);
+    if (command.kind !== "prepare") throw new Error("Cannot vote: the command is not a prepare");
+    const nowMs = this.#parts.clock.monotonicMs();
+    this.#ask({
+      envelope: own,
+      command,
+      keys: [...touchedBy(command.txn)].map(({ start }) => start),
+      bornMs: nowMs - ageMs,
+      deadlineMs,
+      waitsUntilMs: Math.min(deadlineMs, nowMs + WAITING_MS_MAX),
+      settle,
+    });
+  }
+
+  #ask(vote: Vote): void {
+    const { envelope, command, keys, bornMs, deadlineMs, settle } = vote;
+    const { gate, standstill } = this.#parts;
+    if (standstill.isOn) return settle(HELD_UP);
+    const refusal = this.#parts.refusal(envelope);
+    if (refusal !== undefined) return settle(refusal);
+    const awaited = keys.filter((key) => (this.#waiting.get(key) ?? Infinity) < bornMs);
+    const locked = awaited.length > 0 ? busy(awaited) : gate.refusal([command]);
+    if (locked !== undefined) return this.#waitOrLeave(vote, locked);
+    const entry = this.#entryFor(vote);
+    if ("ok" in entry) return this.#waitOrLeave(vote, entry);
+    const leave = gate.enter(command);
+    this.#forgetHolders();
+    for (const key of keys) this.#holders.set(key, bornMs);
+    this.#parts.propose(entry, deadlineMs, (outcome) => {
+      leave(outcome.kind !== "unknown");
+      if (outcome.kind !== "applied" || outcome.result === undefined) {
+        return settle(proposalFailure(outcome));
+      }
+      const answer = this.#parts.answerOf(outcome.result);
+      if (!answer.ok && answer.code === "busy") this.#waitOrLeave(vote, answer);
+      else settle(answer);
+    });
+  }
+
+  /**
+   * Returns the bytes to propose. They are a copy, because a proposal keeps them and the vote may
+   * be repeated. A coordinator of an earlier release may have sent comparisons that no lock
+   * protects; these are evaluated here (`store/txn/legacy_prepare.ts`).
+   */
+  #entryFor({ envelope, command }: Vote): Uint8Array | Failure {
+    const { gate, store } = this.#parts;
+    const unprotected = isBinding(envelope) ? [] : command.txn.compares.filter(readsHistory);
+    if (unprotected.length === 0) return envelope.slice();
+    const failed = unprotected.filter((compare) => !store.holds(compare));
+    // Any lock on these keys may belong to an earlier attempt of the request, which may commit.
+    const locked = gate.refusal(failed.map(({ key }) => ({ kind: "delete", key })));
+    if (locked !== undefined) return locked;
+    const compares = withoutHistory(command.txn.compares, failed.length === 0);
+    const txn = { ...command.txn, compares };
+    return encodeEnvelope({ ...decodeEnvelope(envelope), command: { ...command, txn } });
+  }
+
+  /**
+   * Applies wait-die: retries shortly if no holder or waiter of the locked keys is older, and
+   * otherwise rejects the prepare.
+   */
+  #waitOrLeave(vote: Vote, locked: Failure): void {
+    const { clock } = this.#parts;
+    const { bornMs, settle, waitsUntilMs } = vote;
+    const { keys = [] } = locked;
+    const isEldest = keys.every((key) =>
+      (this.#holders.get(key) ?? -Infinity) >= bornMs &&
+      (this.#waiting.get(key) ?? Infinity) >= bornMs
+    );
+    if (keys.length === 0 || !isEldest || clock.monotonicMs() >= waitsUntilMs) {
+      return settle(locked);
+    }
+    for (const key of keys) this.#waiting.set(key, bornMs);
+    clock.setTimer(LOOK_INTERVAL_MS, () => {
+      for (const key of keys) if (this.#waiting.get(key) === bornMs) this.#waiting.delete(key);
+      this.#ask(vote);
+    });
+  }
+
+  #forgetHolders(): void {
+    const { locks } = this.#parts.store.transactions;
+    if (this.#holders.size <= 2 * locks.size + LEFT_OVER_MAX) return;
+    this.#holders = new Map(this.#holders.entries().filter(([key]) => locks.has(key)));
+  }
+}

@@ -1,0 +1,102 @@
+// Backup source: freezes a data partition's state at one applied index, on any healthy replica. It
+// costs the partition one log entry, which advances its partition time, and does not block other
+// requests.
+
+import type { LogIndex, NodeId, PartitionId } from "../../base/ids.ts";
+import { Level, READABLE_LEVEL } from "../../base/levels.ts";
+import type { Clock } from "../../platform/ports.ts";
+import { EntryType, NONE } from "../../raft/mod.ts";
+import { encodeEnvelope, LOOK, StoreMachine } from "../../store/mod.ts";
+import { failure, NOT_LEADER } from "../errors.ts";
+import type { HostedData } from "../hosting/hosted_replica.ts";
+import { PAGE } from "./read_kinds.ts";
+import type { Router } from "./router.ts";
+import type { Failure, FrozenPartition, RequestOptions } from "../api_types.ts";
+import { isWhole } from "./watch_source.ts";
+
+interface FreezeParts {
+  readonly nodeId: NodeId;
+  readonly clock: Clock;
+  readonly router: Router;
+  readonly hosted: HostedData | undefined;
+  /** Client address of the partition's leader, if that is another node. */
+  readonly leaderHttp: string | undefined;
+  /** False if this node leads the partition and its disk is almost full. */
+  readonly mayWrite: boolean;
+}
+
+const POLL_MS = 10;
+
+/** Returns the local state once it includes every write acknowledged before the call. */
+export async function freezePartition(
+  parts: FreezeParts,
+  partition: PartitionId,
+  options: RequestOptions,
+): Promise<FrozenPartition | Failure> {
+  const { clock, hosted, nodeId, leaderHttp } = parts;
+  if (hosted === undefined || !isWhole(hosted)) {
+    const detail = "this node has no healthy replica of the partition";
+    return { ...NOT_LEADER, detail, leaderHttp };
+  }
+  const deadlineMs = clock.monotonicMs() + options.timeoutMs;
+  const index = await presentIndex(parts, partition, options);
+  if (typeof index !== "number") return index;
+  const { replica, data } = hosted;
+  while (!replica.serving || replica.appliedIndex < index) {
+    if (clock.monotonicMs() >= deadlineMs) {
+      return failure("unavailable", "none", "the replica did not catch up with the leader in time");
+    }
+    await new Promise<void>((resolve) => clock.setTimer(POLL_MS, resolve));
+  }
+  // The index and the state are captured in one synchronous step, so no entry is applied in
+  // between.
+  const { appliedIndex } = replica;
+  return { ok: true, nodeId, partition, appliedIndex, state: data.store.freeze() };
+}
+
+/** Returns an index that covers every write acknowledged so far. */
+async function presentIndex(
+  { router, mayWrite }: FreezeParts,
+  partition: PartitionId,
+  options: RequestOptions,
+): Promise<LogIndex | Failure> {
+  if (mayWrite) {
+    // Partition time advances only with entries, so an idle partition needs a new one.
+    const envelope = encodeEnvelope({ timeMs: 0, command: { kind: "time" } });
+    const written = await router.write(partition, envelope, true, options);
+    if (written.ok) return written.applied.appliedIndex;
+    if (written.code !== "disk-full") {
+      // An unknown outcome does not matter, because the entry changes nothing that a client can
+      // see.
+      return failure("no-leader", "none", written.detail);
+    }
+  }
+  const answer = await router.read(PAGE, partition, LOOK, options);
+  return answer.ok ? answer.appliedIndex : answer;
+}
+
+/**
+ * Returns the local state of a partition that has no leader, for disaster recovery. It also applies
+ * the log entries beyond the known commit index, because the lost majority may have acknowledged
+ * them.
+ */
+export function salvagePartition(
+  nodeId: NodeId,
+  hosted: HostedData | undefined,
+): FrozenPartition | Failure {
+  if (hosted === undefined || !isWhole(hosted)) {
+    return { ...NOT_LEADER, detail: "this node has no healthy replica of the partition" };
+  }
+  const { data, partition, replica } = hosted;
+  if (replica.leader !== NONE) {
+    return failure("conflict", "none", "the partition has a leader: take a regular backup instead");
+  }
+  const salvaged = new StoreMachine(Level.First, READABLE_LEVEL);
+  salvaged.store.replace(data.store.freeze());
+  let { appliedIndex } = replica;
+  for (const { index, term, type, data } of replica.core.entriesAfter(appliedIndex) ?? []) {
+    if (type === EntryType.Normal && data.length > 0) salvaged.apply(index, term, data, false);
+    appliedIndex = index;
+  }
+  return { ok: true, nodeId, partition, appliedIndex, state: salvaged.store.freeze() };
+}

@@ -1,0 +1,137 @@
+// Coordinator of the consistent-cut protocol, which backups and snapshot scans use. A cut is one
+// applied index per partition such that all partitions were in those states at the same instant and
+// no transaction is partly applied (invariant: consistent-cut). The store has no MVCC, so the
+// protocol briefly pauses writes.
+//
+// 1. Round 1, on all partitions concurrently: the leader raises its write barrier
+//    (`hosting/write_barrier.ts`), waits until every proposal is applied and no transaction is
+//    prepared, and returns its applied index. If requested, it pins a view of that state
+//    (`hosting/pinned_views.ts`).
+// 2. Round 2, after all responses to round 1: the leader confirms its leadership with a ReadIndex,
+//    checks that its applied index has not moved, and lowers the barrier.
+//
+// If both rounds succeed everywhere, each partition was in its reported state from its round 1
+// until its round 2. All those intervals contain the instant between the rounds, which is the cut.
+// It includes every write acknowledged before the call. A transaction that has committed in only
+// some partitions is still prepared in the others, so it cannot be in progress at the cut.
+//
+// Safety depends only on the check in round 2; the barrier just makes success likely. If a barrier
+// times out, a leader changes or another cut is in progress, the attempt fails and is retried with
+// a longer barrier after a random pause. If this coordinator crashes, the barriers and the unread
+// views expire.
+
+import type { NodeId, PartitionId } from "../../base/ids.ts";
+import { Level } from "../../base/levels.ts";
+import { STANDSTILL_MS_MAX } from "../../base/limits.ts";
+import type { Clock, Random } from "../../platform/ports.ts";
+import { aboveLevel, failure } from "../errors.ts";
+import { formatMomentName } from "../cut_name.ts";
+import type {
+  Failure,
+  MomentAnswer,
+  MomentLook,
+  MomentView,
+  RequestOptions,
+} from "../api_types.ts";
+import type { KvService } from "../kv_service.ts";
+import { MOMENT } from "./read_kinds.ts";
+import type { Router } from "./router.ts";
+
+export interface MomentParts {
+  readonly clock: Pick<Clock, "monotonicMs" | "setTimer">;
+  readonly random: Pick<Random, "float">;
+  readonly nodeId: NodeId;
+  readonly bootNonce: number;
+  readonly service: Pick<KvService, "levelOf" | "releaseMoment">;
+  readonly router: Pick<Router, "read">;
+}
+
+/**
+ * Maximum duration of the barrier in the first attempt. It doubles up to `STANDSTILL_MS_MAX`,
+ * because slow disks take longer to drain.
+ */
+const HOLD_MS = 100;
+/**
+ * Minimum pause between attempts. The actual pause is random, up to twice this, so that competing
+ * cuts do not collide again.
+ */
+const PAUSE_MS = 100;
+
+export class Moments {
+  readonly #parts: MomentParts;
+  #last = 0;
+
+  constructor(parts: MomentParts) {
+    this.#parts = parts;
+  }
+
+  /**
+   * Takes a cut, retrying until the timeout. With `keeps`, the leaders pin their views. Never
+   * rejects.
+   */
+  async find(
+    partitions: readonly PartitionId[],
+    keeps: boolean,
+    { timeoutMs }: RequestOptions,
+    owner?: string,
+  ): Promise<MomentAnswer | Failure> {
+    const { clock, nodeId, bootNonce, random, service } = this.#parts;
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    const level = Math.min(...partitions.map((partition) => service.levelOf(partition)));
+    if (level < Level.Moments) return aboveLevel(Level.Moments, level);
+    for (let holdMs = HOLD_MS;; holdMs = Math.min(2 * holdMs, STANDSTILL_MS_MAX)) {
+      const id = formatMomentName(`${nodeId}-${bootNonce}-${++this.#last}`, owner);
+      const found = await this.#try(partitions, { id, holdMs, keeps }, deadlineMs);
+      // Some leaders may have taken views for an attempt that failed elsewhere.
+      if (!found.ok && keeps) service.releaseMoment(id);
+      if (found.ok || found.code !== "busy") return found;
+      const pauseMs = PAUSE_MS * (1 + random.float());
+      if (clock.monotonicMs() + pauseMs >= deadlineMs) {
+        return failure("unavailable", "none", found.detail);
+      }
+      await new Promise<void>((resolve) => clock.setTimer(pauseMs, resolve));
+    }
+  }
+
+  /** Makes one attempt. Fails with `busy` if a retry may succeed. */
+  async #try(
+    partitions: readonly PartitionId[],
+    look: MomentLook,
+    deadlineMs: number,
+  ): Promise<MomentAnswer | Failure> {
+    const first = await this.#lookAt(partitions, () => look, deadlineMs);
+    if (!Array.isArray(first)) return first;
+    // Round 2 runs even if a partition did not drain, because it lowers the barriers.
+    const second = await this.#lookAt(
+      partitions,
+      (i) => ({ ...look, since: first[i].appliedIndex }),
+      deadlineMs,
+    );
+    if (!Array.isArray(second)) return second;
+    const restless = partitions.filter((_, i) => !first[i].isStill || !second[i].isStill);
+    if (restless.length === 0) {
+      const views = new Map(partitions.map((one, i) => [one, first[i]]));
+      return { ok: true, id: look.id, partitions: views };
+    }
+    const detail =
+      "no consistent cut was found: writes or transactions were continuously in progress " +
+      `in partition ${restless.slice(0, 5).join(", ")}`;
+    return failure("busy", "none", detail);
+  }
+
+  /** Runs one round on all partitions concurrently. Returns the first failure if there is any. */
+  async #lookAt(
+    partitions: readonly PartitionId[],
+    lookAt: (place: number) => MomentLook,
+    deadlineMs: number,
+  ): Promise<MomentView[] | Failure> {
+    const { clock, router } = this.#parts;
+    const timeoutMs = Math.max(1, deadlineMs - clock.monotonicMs());
+    const views = await Promise.all(
+      partitions.map((partition, i) =>
+        router.read(MOMENT, partition, lookAt(i), { forward: "forward", timeoutMs })
+      ),
+    );
+    return views.find((view) => !view.ok) ?? views as MomentView[];
+  }
+}

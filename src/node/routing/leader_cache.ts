@@ -1,0 +1,132 @@
+// Leader cache: finds each partition's leader from the local replica or, without one, from hints in
+// other nodes' responses. A stale entry costs an extra hop but never affects correctness.
+
+import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
+import type { Clock } from "../../platform/ports.ts";
+import type { Transport } from "../../transport/mod.ts";
+import type { Hosting } from "../hosting/replica_manager.ts";
+import type { DataPartition } from "../hosting/data_partition.ts";
+import type { Topology } from "../topology.ts";
+
+/** Where to send a request for a partition. */
+export type Route =
+  | { readonly kind: "local"; readonly partition: DataPartition }
+  /**
+   * `http` is the leader's client address. It is undefined if the node is only a replica that may
+   * know the leader.
+   */
+  | { readonly kind: "remote"; readonly nodeId: NodeId; readonly http: string | undefined }
+  | { readonly kind: "unknown" };
+
+interface LeaderTableParts {
+  readonly clock: Clock;
+  readonly nodeId: NodeId;
+  readonly topology: Topology;
+  readonly transport: Transport;
+  readonly hosting: Hosting;
+  /** Whether nodes serve clients over TLS. This is the same on all nodes of a cluster. */
+  readonly isSecure: boolean;
+}
+
+export class LeaderTable {
+  readonly #parts: LeaderTableParts;
+  /** Leader hints for partitions without a local replica. */
+  readonly #noted = new Map<PartitionId, NodeId>();
+  #rotation = 0;
+  #waiting: { deadlineMs: number; resolve: () => void }[] = [];
+
+  constructor(parts: LeaderTableParts) {
+    this.#parts = parts;
+  }
+
+  /** Returns the node that leads a data partition, if it is known. */
+  leaderOf(partition: PartitionId): NodeId | undefined {
+    const hosted = this.#parts.hosting.data(partition);
+    if (hosted === undefined) return this.#noted.get(partition);
+    const { leader } = hosted.replica;
+    return leader === 0 ? undefined : this.#parts.topology.nodeOf(partition, leader);
+  }
+
+  /** Returns the node that leads the meta group, if the local meta replica knows it. */
+  metaLeader(): NodeId | undefined {
+    const meta = this.#parts.hosting.meta();
+    return meta && this.#parts.topology.nodeOf(META_PARTITION, meta.replica.leader);
+  }
+
+  /** Returns the known leaders of all data partitions. */
+  known(): ReadonlyMap<PartitionId, NodeId> {
+    const leaders = new Map<PartitionId, NodeId>();
+    for (const { partition } of this.#parts.topology.map.partitions) {
+      const leader = partition === 0 ? undefined : this.leaderOf(partition);
+      if (leader !== undefined) leaders.set(partition, leader);
+    }
+    return leaders;
+  }
+
+  /** Records a hint that `nodeId` leads `partition`. Undefined clears the hint. */
+  note(partition: PartitionId, nodeId: NodeId | undefined): void {
+    if (nodeId === undefined) this.#noted.delete(partition);
+    else this.#noted.set(partition, nodeId);
+  }
+
+  route(partition: PartitionId): Route {
+    const hosted = this.#parts.hosting.data(partition);
+    if (hosted !== undefined && hosted.replica.isLeader && hosted.replica.serving) {
+      return { kind: "local", partition: hosted.data };
+    }
+    let nodeId = this.leaderOf(partition);
+    let leads = true;
+    // If the cached leader is unknown or unreachable, any node with a replica can name the current
+    // one.
+    if (hosted === undefined && (nodeId === undefined || !this.#parts.transport.isUp(nodeId))) {
+      nodeId = this.#anyReplica(partition);
+      leads = false;
+    }
+    if (
+      nodeId === undefined || nodeId === this.#parts.nodeId || !this.#parts.transport.isUp(nodeId)
+    ) {
+      return { kind: "unknown" };
+    }
+    // A client is redirected only to a leader, never to a node that merely may know it.
+    const http = leads ? this.#parts.topology.member(nodeId)?.http : undefined;
+    const scheme = this.#parts.isSecure ? "https://" : "";
+    return { kind: "remote", nodeId, http: http && scheme + http };
+  }
+
+  /** Returns a reachable node with a replica of the partition, rotating between calls. */
+  replicaElsewhere(partition: PartitionId): NodeId | undefined {
+    return this.#anyReplica(partition);
+  }
+
+  /** Returns the next reachable node with a replica of the partition, in round-robin order. */
+  #anyReplica(partition: PartitionId): NodeId | undefined {
+    const replicas = this.#parts.topology.map.partitions[partition]?.replicas ?? [];
+    for (let i = 0; i < replicas.length; i++) {
+      const { nodeId } = replicas[this.#rotation++ % replicas.length];
+      if (this.#parts.transport.isUp(nodeId)) return nodeId;
+    }
+    return undefined;
+  }
+
+  /** Wakes all waiters. Call when a leader, a connection or the cluster map changes. */
+  changed(): void {
+    if (this.#waiting.length === 0) return;
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    for (const { resolve } of waiting) resolve();
+  }
+
+  /** Resolves at the next change, or at the first tick after `deadlineMs`. */
+  nextChange(deadlineMs: number): Promise<void> {
+    return new Promise((resolve) => this.#waiting.push({ deadlineMs, resolve }));
+  }
+
+  /** Wakes the waiters whose deadline has passed. Call on every tick. */
+  expire(): void {
+    if (this.#waiting.length === 0) return;
+    const nowMs = this.#parts.clock.monotonicMs();
+    const waiting = this.#waiting;
+    this.#waiting = waiting.filter(({ deadlineMs }) => deadlineMs > nowMs);
+    for (const { deadlineMs, resolve } of waiting) if (deadlineMs <= nowMs) resolve();
+  }
+}

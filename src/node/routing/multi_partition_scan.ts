@@ -1,0 +1,234 @@
+// Scatter-gather for multi-partition scans. Each leader node gets one request for all its
+// partitions, and merges their records into one page. A partition is read individually through
+// `router.ts` if that node could not serve it or runs a version without this request.
+
+import type { NodeId, PartitionId } from "../../base/ids.ts";
+import { Level } from "../../base/levels.ts";
+import type { Clock } from "../../platform/ports.ts";
+import { type PageQuery, readJointPage, type Store } from "../../store/mod.ts";
+import type { Transport } from "../../transport/mod.ts";
+import { readable } from "../peer_codec.ts";
+import type { HostedData } from "../hosting/hosted_replica.ts";
+import { decodeJointAnswer, encodeJointRequest } from "../page_codec.ts";
+import type {
+  Failure,
+  JointPage,
+  JointPages,
+  PageAnswer,
+  ReadAt,
+  RequestOptions,
+  StaleBounds,
+  Staleness,
+} from "../api_types.ts";
+import type { LeaderTable } from "./leader_cache.ts";
+import { PAGE } from "./read_kinds.ts";
+import { forwardBudgetMs, type Router } from "./router.ts";
+import type { Topology } from "../topology.ts";
+
+/** Returns the local replica of a partition, if there is one. */
+type FindHosted = (partition: PartitionId) => HostedData | undefined;
+
+export interface JointParts {
+  readonly clock: Clock;
+  readonly hosted: FindHosted;
+  readonly leaders: Pick<LeaderTable, "route">;
+  readonly transport: Pick<Transport, "request" | "versionOf">;
+  readonly router: Pick<Router, "read">;
+  readonly staleReads: { within(hosted: HostedData, bounds: StaleBounds): Staleness | undefined };
+  readonly topology: Pick<Topology, "map">;
+}
+
+/** Implements `KvService.scanPages`. */
+export async function scanPages(
+  parts: JointParts,
+  partitions: readonly PartitionId[],
+  queryFor: (partitionCount: number) => PageQuery,
+  boundsOf: ((partition: PartitionId) => StaleBounds) | undefined,
+  options: RequestOptions,
+): Promise<JointPages> {
+  const { clock, hosted, staleReads, router, topology } = parts;
+  const deadlineMs = clock.monotonicMs() + options.timeoutMs;
+  const pages: JointPage[] = [];
+  const left = new Set(partitions);
+  const take = (page: JointPage | undefined) => {
+    if (page === undefined) return;
+    pages.push(page);
+    for (const { partition } of page.parts) left.delete(partition);
+  };
+  if (boundsOf !== undefined) {
+    const fresh = partitions.flatMap((partition) => {
+      const here = hosted(partition);
+      return here !== undefined && staleReads.within(here, boundsOf(partition)) ? [here] : [];
+    });
+    if (fresh.length > 0) take(pageOf(statesOf(fresh), queryFor(fresh.length), "pass"));
+  }
+  const groups = groupsOf(parts, left);
+  await Promise.all(
+    groups.entries().map(async ([nodeId, group]) => {
+      const query = queryFor(group.length);
+      take(
+        nodeId === undefined
+          ? await readHere(hosted, group, query, deadlineMs)
+          : await ask(parts, nodeId, group, query, options.timeoutMs),
+      );
+    }),
+  );
+  const failures = new Map<PartitionId, Failure>();
+  await Promise.all([...left].map(async (partition) => {
+    const timeoutMs = Math.max(1, deadlineMs - clock.monotonicMs());
+    const answer = await router.read(PAGE, partition, queryFor(1), { ...options, timeoutMs });
+    if (answer.ok) pages.push(jointPageOf(answer));
+    else failures.set(partition, answer);
+  }));
+  const gone = [...failures.keys()].filter((one) => failures.get(one)!.code === "history-gone");
+  if (gone.length > 0) {
+    // A pinned view stays on the node that led when the cut was taken, which may no longer be the
+    // leader.
+    const query = queryFor(gone.length);
+    const others = topology.map.members.map(({ nodeId }) => {
+      return ask(parts, nodeId, gone, query, Math.max(1, deadlineMs - clock.monotonicMs()));
+    });
+    for (const page of await Promise.all([readHere(hosted, gone, query, deadlineMs), ...others])) {
+      if (page !== undefined) pages.push(page);
+      for (const { partition } of page?.parts ?? []) failures.delete(partition);
+    }
+  }
+  return { pages, failures };
+}
+
+/**
+ * Groups partitions by their leader's node, with undefined for this node. Omits groups of one
+ * partition, unknown leaders and nodes that do not support the request.
+ */
+export function groupsOf(
+  { leaders, transport }: Pick<JointParts, "leaders" | "transport">,
+  partitions: Iterable<PartitionId>,
+): Map<NodeId | undefined, PartitionId[]> {
+  const groups = new Map<NodeId | undefined, PartitionId[]>();
+  for (const partition of partitions) {
+    const route = leaders.route(partition);
+    if (route.kind === "unknown" || route.kind === "remote" && route.http === undefined) continue;
+    const nodeId = route.kind === "local" ? undefined : route.nodeId;
+    const group = groups.get(nodeId);
+    if (group !== undefined) group.push(partition);
+    else groups.set(nodeId, [partition]);
+  }
+  for (const [nodeId, group] of groups) {
+    const isOlder = nodeId !== undefined && (transport.versionOf(nodeId) ?? 0) < Level.JointPages;
+    if (isOlder || group.length === 1) groups.delete(nodeId);
+  }
+  return groups;
+}
+
+/** Requests a page of those `partitions` that the node leads. Returns undefined if that fails. */
+export async function ask(
+  { transport }: Pick<JointParts, "transport">,
+  nodeId: NodeId,
+  partitions: readonly PartitionId[],
+  query: PageQuery,
+  timeoutMs: number,
+): Promise<JointPage | undefined> {
+  const body = encodeJointRequest(partitions, query);
+  const result = await transport.request(nodeId, body, forwardBudgetMs(timeoutMs), true);
+  return result.kind === "answered" ? readable(decodeJointAnswer, result.body) : undefined;
+}
+
+/**
+ * Reads one page of those `partitions` that this node leads, or returns undefined if there are
+ * none. All are read in one step after the last ReadIndex completes; that is still linearizable,
+ * because anything applied since a partition's own ReadIndex is committed. If the query names a
+ * cut, the local pinned views are read instead.
+ */
+export function readHere(
+  hosted: FindHosted,
+  partitions: readonly PartitionId[],
+  query: PageQuery,
+  deadlineMs: number,
+): Promise<JointPage | undefined> {
+  const { moment } = query;
+  if (moment !== undefined) {
+    const kept = partitions.flatMap((partition) => {
+      const state = hosted(partition)?.data.kept(moment);
+      return state === undefined ? [] : [{ partition, ...state }];
+    });
+    return Promise.resolve(pageOf(kept, query, "pass"));
+  }
+  return new Promise((resolve) => {
+    const ready: HostedData[] = [];
+    let waiting = partitions.length;
+    const settled = () => {
+      if (--waiting === 0) resolve(pageOf(statesOf(ready), query, "stop"));
+    };
+    for (const partition of partitions) {
+      const one = hosted(partition);
+      if (one === undefined) settled();
+      else {
+        one.replica.read(deadlineMs, (outcome) => {
+          if (outcome === "ready") ready.push(one);
+          settled();
+        });
+      }
+    }
+  });
+}
+
+interface PartitionState extends ReadAt {
+  readonly store: Store;
+}
+
+/** Returns the current state of the replicas that are serving. */
+function statesOf(replicas: readonly HostedData[]): PartitionState[] {
+  return replicas.filter(({ replica }) => replica.serving).map(
+    ({ partition, replica: { appliedIndex }, data: { store, shownTimeMs: timeMs } }) => ({
+      partition,
+      store,
+      appliedIndex,
+      timeMs,
+    }),
+  );
+}
+
+/**
+ * Merges one page from several states. A partition is omitted if its locked key would start the
+ * page.
+ */
+function pageOf(
+  states: readonly PartitionState[],
+  query: PageQuery,
+  atLocks: "stop" | "pass",
+): JointPage | undefined {
+  let read = states;
+  while (read.length > 0) {
+    const page = readJointPage(read.map(({ store }) => store), query, atLocks);
+    if (!("locked" in page)) {
+      const { left, ...found } = page;
+      return {
+        ...found,
+        parts: read.map(({ partition, appliedIndex, timeMs }) => ({
+          partition,
+          appliedIndex,
+          timeMs,
+        })),
+        rest: left.map(({ stores, after }) => ({
+          partitions: stores.map((place) => read[place].partition),
+          after,
+        })),
+      };
+    }
+    read = read.toSpliced(page.store, 1);
+  }
+  return undefined;
+}
+
+/** Converts a single partition's page to a multi-partition page. */
+export function jointPageOf(
+  { partition, appliedIndex, timeMs, records, count, resume }: PageAnswer,
+): JointPage {
+  return {
+    parts: [{ partition, appliedIndex, timeMs }],
+    records,
+    places: records.map(() => 0),
+    count,
+    rest: resume === undefined ? [] : [{ partitions: [partition], after: resume }],
+  };
+}

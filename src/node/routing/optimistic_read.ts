@@ -1,0 +1,147 @@
+// Linearizable multi-partition reads without locks, using optimistic validation (invariant:
+// validated-multi-partition-read).
+//
+// 1. Read: fetch the keys from each partition, after a ReadIndex.
+// 2. Validate: once every read has returned, check on each partition, after a second ReadIndex,
+//    that none of the keys has changed or is write-locked.
+//
+// If validation succeeds everywhere, all values were current at the end of step 1, which is the
+// linearization point. Otherwise the partitions that changed are read again. After `CHANGES_MAX`
+// failed rounds, the caller falls back to a locking transaction.
+
+import type { PartitionId } from "../../base/ids.ts";
+import { Level } from "../../base/levels.ts";
+import { READ_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import type { Clock } from "../../platform/ports.ts";
+import { storedLength } from "../../store/mod.ts";
+import type { Key, RecordView } from "../../store/types.ts";
+import { aboveLevel } from "../errors.ts";
+import type { Failure, ManyReadAnswer, RequestOptions, SnapshotAnswer } from "../api_types.ts";
+import type { KvService } from "../kv_service.ts";
+
+export interface LookParts {
+  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly service: Pick<KvService, "partitionOf" | "levelOf" | "readMany" | "unchanged">;
+}
+
+/** Maximum number of read-and-validate rounds. */
+const CHANGES_MAX = 3;
+
+/** The keys requested from one partition, and the last result of reading them. */
+interface View {
+  readonly partition: PartitionId;
+  /** For each key, its positions in the request. */
+  readonly places: Map<Key, number[]>;
+  seen: ManyReadAnswer | undefined;
+}
+
+function viewsOf({ service }: LookParts, keys: readonly Key[]): View[] {
+  const views = new Map<PartitionId, View>();
+  for (const [place, key] of keys.entries()) {
+    const partition = service.partitionOf(key);
+    let view = views.get(partition);
+    if (view === undefined) {
+      view = { partition, places: new Map(), seen: undefined };
+      views.set(partition, view);
+    }
+    const places = view.places.get(key);
+    if (places === undefined) view.places.set(key, [place]);
+    else places.push(place);
+  }
+  return [...views.values()].sort((a, b) => a.partition - b.partition);
+}
+
+/** Reads the keys atomically. Returns undefined if validation kept failing. Never rejects. */
+export async function twoLooks(
+  parts: LookParts,
+  keys: readonly Key[],
+  options: RequestOptions,
+): Promise<SnapshotAnswer | Failure | undefined> {
+  const deadlineMs = parts.clock.monotonicMs() + options.timeoutMs;
+  /**
+   * Returns the options for the next step. It always forwards, because the partitions can have
+   * different leaders.
+   */
+  const rest = (): RequestOptions => ({
+    forward: "forward",
+    timeoutMs: Math.max(1, deadlineMs - parts.clock.monotonicMs()),
+  });
+  const views = viewsOf(parts, keys);
+  const level = Math.min(...views.map(({ partition }) => parts.service.levelOf(partition)));
+  if (views.length > 1 && level < Level.SnapshotReads) {
+    return aboveLevel(Level.SnapshotReads, level);
+  }
+  for (let changes = 0; changes < CHANGES_MAX; changes++) {
+    const unread = await firstLook(parts, views, rest);
+    if (unread !== undefined) return unread;
+    if (views.length < 2) return snapshotOf(views, keys.length);
+    const answers = await Promise.all(
+      views.map((view) => parts.service.unchanged(view.partition, seenBy(view), rest())),
+    );
+    for (const [i, answer] of answers.entries()) {
+      if (!answer.ok) return answer;
+      // Unchanged partitions are not read again, but the next round validates them again.
+      if (!answer.unchanged) views[i].seen = undefined;
+    }
+    if (views.every(({ seen }) => seen !== undefined)) return snapshotOf(views, keys.length);
+  }
+  return undefined;
+}
+
+/** Reads the partitions that have not been read yet or have changed since. */
+async function firstLook(
+  { service }: LookParts,
+  views: readonly View[],
+  rest: () => RequestOptions,
+): Promise<Failure | undefined> {
+  const read = async (view: View, sizeBytesMax: number) => {
+    const query = { keys: [...view.places.keys()], ranges: [], sizeBytesMax };
+    // A single-partition read sends no size limit, because its leader may run a version that does
+    // not support one.
+    const bound = views.length === 1 ? { keys: query.keys, ranges: [] } : query;
+    const answer = await service.readMany(view.partition, bound, rest());
+    if (answer.ok) view.seen = answer;
+    return answer;
+  };
+  const share = Math.floor(READ_SIZE_BYTES_MAX / views.length);
+  const unseen = views.filter(({ seen }) => seen === undefined);
+  const answers = await Promise.all(unseen.map((view) => read(view, share)));
+  for (const [i, answer] of answers.entries()) {
+    if (answer.ok) continue;
+    if (answer.code !== "read-too-large" || views.length === 1) return answer;
+    // The partition exceeded its share of the size limit, so give it what the others left unused.
+    const again = await read(unseen[i], READ_SIZE_BYTES_MAX - sizeOf(views));
+    if (!again.ok) return again;
+  }
+  return undefined;
+}
+
+function sizeOf(views: readonly View[]): number {
+  let sizeBytes = 0;
+  for (const { seen } of views) {
+    for (const record of seen?.records ?? []) {
+      if (record !== undefined) sizeBytes += record.key.length + storedLength(record.value);
+    }
+  }
+  return sizeBytes;
+}
+
+function seenBy({ places, seen }: View) {
+  const { appliedIndex, records } = seen!;
+  const keys = [...places.keys()].map((key, i) => ({ key, revision: records[i]?.revision ?? 0 }));
+  return { appliedIndex, keys };
+}
+
+function snapshotOf(views: readonly View[], count: number): SnapshotAnswer {
+  const records = new Array<RecordView | undefined>(count);
+  for (const { places, seen } of views) {
+    let at = 0;
+    for (const own of places.values()) {
+      for (const place of own) records[place] = seen!.records[at];
+      at++;
+    }
+  }
+  const applied = new Map(views.map(({ partition, seen }) => [partition, seen!.appliedIndex]));
+  const timeMs = Math.min(...views.map(({ seen }) => seen!.timeMs));
+  return { ok: true, records, applied, timeMs };
+}

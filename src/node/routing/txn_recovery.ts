@@ -1,0 +1,147 @@
+// Transaction recovery: resolves two-phase commits whose coordinator has crashed or stalled, using
+// cooperative termination. See `txn_coordinator.ts` for the normal path.
+//
+// The leader of each partition periodically looks for prepares that are at least `LOCKED_MS_MAX`
+// old, and for each one does the following:
+//
+// 1. Query the other participants with an `ask` command, which goes through their Raft logs. A
+//    participant that has not prepared the attempt durably records that it never will, so a delayed
+//    prepare cannot contradict its response (invariant: durable-abort-marker).
+// 2. Decide. Commit if any participant has committed or all are prepared. Abort if any responds
+//    `never`, or if the local part was vetoed. If a participant is unreachable and the others do
+//    not decide it, keep the locks and try again later (invariant: abort-needs-proof).
+// 3. Send the decision to all participants.
+// 4. After a commit that all have confirmed, have them forget it (invariant: forget-after-resolve).
+//
+// Steps 3 and 4 also run for a commit that is still remembered after `REMEMBERED_MS_MAX`.
+//
+// The decision depends only on the participants' logs, so several leaders and a slow coordinator
+// can run concurrently and still agree, and recovery needs no state of its own. Keys stay locked
+// while a participant has no quorum. If it is lost permanently, an operator frees them with
+// `AdminService.abandon`.
+
+import type { PartitionId } from "../../base/ids.ts";
+import type { Clock } from "../../platform/ports.ts";
+import { encodeEnvelope } from "../../store/mod.ts";
+import type { Attempt, Command, CommandResult } from "../../store/types.ts";
+import type { Hosting } from "../hosting/replica_manager.ts";
+import type { Meters } from "../metrics.ts";
+import type { Router } from "./router.ts";
+
+export interface FinisherParts {
+  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly hosting: Pick<Hosting, "all">;
+  readonly router: Pick<Router, "write">;
+  readonly meters: Pick<Meters, "transactionsFinished">;
+}
+
+/** Age at which a prepare is recovered. A healthy coordinator resolves it within milliseconds. */
+const LOCKED_MS_MAX = 1_000;
+/**
+ * Age at which a remembered commit is cleaned up. A healthy coordinator does that after one second.
+ */
+const REMEMBERED_MS_MAX = 60_000;
+const LOOK_INTERVAL_MS = 100;
+/** Maximum number of recoveries started per partition in one pass. */
+const FINISHED_TOGETHER_MAX = 100;
+/** Timeout of a status query or decision sent to a participant. */
+const TELL_MS = 2_000;
+
+interface Unfinished {
+  readonly attempt: Attempt;
+  readonly participants: readonly PartitionId[];
+}
+
+export class Finisher {
+  readonly #parts: FinisherParts;
+  #lookAtMs = 0;
+  /** Recoveries in progress, keyed by partition and attempt. */
+  readonly #underWay = new Set<string>();
+
+  constructor(parts: FinisherParts) {
+    this.#parts = parts;
+  }
+
+  /** Starts the recoveries that are due. Call on every tick. */
+  tick(): void {
+    const nowMs = this.#parts.clock.monotonicMs();
+    if (nowMs < this.#lookAtMs) return;
+    this.#lookAtMs = nowMs + LOOK_INTERVAL_MS;
+    for (const hosted of this.#parts.hosting.all()) {
+      if (hosted.kind !== "data" || !hosted.replica.isLeader) continue;
+      const { partition, data: { store: { transactions }, shownTimeMs } } = hosted;
+      if (transactions.preparedCount + transactions.committedCount === 0) continue;
+      const isOld = (timeMs: number, ageMs: number) => shownTimeMs - timeMs >= ageMs;
+      let left = FINISHED_TOGETHER_MAX;
+      for (const { envelope: { timeMs, command }, veto } of transactions.prepared()) {
+        // After a veto the transaction aborts, even if all other partitions have voted yes.
+        const decided = veto === undefined ? undefined : false;
+        if (!isOld(timeMs, LOCKED_MS_MAX) || !this.#begin(partition, command, decided)) continue;
+        if (--left === 0) break;
+      }
+      for (const committed of transactions.committed()) {
+        if (left === 0) break;
+        if (!isOld(committed.timeMs, REMEMBERED_MS_MAX)) continue;
+        if (this.#begin(partition, committed, true)) left--;
+      }
+    }
+  }
+
+  /**
+   * Starts a recovery, or returns false if it is already in progress. `decided` is whether the
+   * attempt commits, if that is known.
+   */
+  #begin(partition: PartitionId, unfinished: Unfinished, decided: boolean | undefined): boolean {
+    const { node, boot, number } = unfinished.attempt;
+    const id = `${partition} ${node} ${boot} ${number}`;
+    if (this.#underWay.has(id)) return false;
+    this.#underWay.add(id);
+    this.#finish(partition, unfinished, decided).finally(() => this.#underWay.delete(id));
+    return true;
+  }
+
+  async #finish(
+    partition: PartitionId,
+    { attempt, participants }: Unfinished,
+    decided: boolean | undefined,
+  ): Promise<void> {
+    const others = participants.filter((other) => other !== partition);
+    const commits = decided ?? await this.#decision(attempt, others);
+    if (commits === undefined) return;
+    const settled = await Promise.all(
+      participants.map((one) => this.#tell(one, { kind: "settle", attempt, commits })),
+    );
+    this.#parts.meters.transactionsFinished++;
+    // Forget only after all have resolved. Otherwise a participant that is still prepared would be
+    // told `never` and abort (invariant: forget-after-resolve).
+    if (!commits || settled.includes(undefined)) return;
+    await Promise.all(
+      participants.map((one) => this.#tell(one, { kind: "forget", attempts: [attempt] })),
+    );
+  }
+
+  /**
+   * Returns whether the attempt is committed, or undefined if that is unknown. A missing response
+   * never justifies an abort (invariant: abort-needs-proof).
+   */
+  async #decision(
+    attempt: Attempt,
+    others: readonly PartitionId[],
+  ): Promise<boolean | undefined> {
+    const fates = await Promise.all(others.map((one) => this.#tell(one, { kind: "ask", attempt })));
+    if (fates.some((fate) => fate?.kind === "committed")) return true;
+    if (fates.some((fate) => fate?.kind === "never")) return false;
+    return fates.every((fate) => fate?.kind === "prepared") ? true : undefined;
+  }
+
+  /**
+   * Sends a command to a participant and returns its result, or undefined if it may not have been
+   * applied.
+   */
+  async #tell(partition: PartitionId, command: Command): Promise<CommandResult | undefined> {
+    const envelope = encodeEnvelope({ timeMs: 0, command });
+    const options = { forward: "forward", timeoutMs: TELL_MS } as const;
+    const answer = await this.#parts.router.write(partition, envelope, true, options);
+    return answer.ok ? answer.applied.result : undefined;
+  }
+}

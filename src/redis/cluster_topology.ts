@@ -1,0 +1,116 @@
+// Cluster topology for cluster-aware Redis clients: each node's cluster-mode address and the hash
+// slots that it leads. The cluster map does not contain these addresses, so they come from node
+// reports, which are polled only while clients need them.
+
+import { slotOf } from "../base/slot.ts";
+import type { NodeId } from "../base/ids.ts";
+import type { NodeService } from "../node/service.ts";
+import type { Address, Clock, TimerHandle } from "../platform/ports.ts";
+import type { Key } from "../store/types.ts";
+import { ErrorReply } from "../redis_data/resp/reply.ts";
+
+/** Time for which polling continues after the last `refresh`. */
+const INTEREST_MS = 60_000;
+/** Maximum time that `refresh` waits for a missing report. */
+const PATIENCE_MS = 1_000;
+const LOOK_INTERVAL_MS = 20;
+
+/** A member as Redis Cluster clients see it: a master, possibly without slots. */
+export interface Master {
+  readonly nodeId: NodeId;
+  /** Redis Cluster node ID: 40 hex digits. */
+  readonly id: string;
+  readonly host: string;
+  readonly port: number;
+  readonly isReachable: boolean;
+  /** Inclusive slot ranges in ascending order. */
+  readonly slots: readonly (readonly [first: number, last: number])[];
+}
+
+/** Converts a node ID to the 40-character form of Redis Cluster. */
+export function clusterIdOf(nodeId: NodeId): string {
+  return nodeId.padEnd(40, "0").slice(0, 40);
+}
+
+/** Splits an address into host and port, and removes IPv6 brackets. */
+export function parseAddress(address: Address): { host: string; port: number } {
+  const colon = address.lastIndexOf(":");
+  const host = address.slice(0, colon).replace(/^\[|\]$/g, "");
+  return { host, port: Number(address.slice(colon + 1)) };
+}
+
+export class Directory {
+  readonly #service: NodeService;
+  readonly #clock: Clock;
+  readonly #addresses = new Map<NodeId, Address>();
+  #unfollow: (() => void) | undefined;
+  #endOfInterest: TimerHandle | undefined;
+
+  constructor(service: NodeService, clock: Clock) {
+    this.#service = service;
+    this.#clock = clock;
+  }
+
+  /** Resolves when every reachable member has reported, or after `PATIENCE_MS`. */
+  async refresh(): Promise<void> {
+    this.#follow();
+    const deadlineMs = this.#clock.monotonicMs() + PATIENCE_MS;
+    while (!this.#isComplete() && this.#clock.monotonicMs() < deadlineMs) {
+      await new Promise<void>((resolve) => this.#clock.setTimer(LOOK_INTERVAL_MS, resolve));
+    }
+  }
+
+  #follow(): void {
+    this.#unfollow ??= this.#service.overview.follow(() => {});
+    this.#endOfInterest?.cancel();
+    this.#endOfInterest = this.#clock.setTimer(INTEREST_MS, () => this.stop());
+  }
+
+  stop(): void {
+    this.#endOfInterest?.cancel();
+    this.#unfollow?.();
+    this.#unfollow = undefined;
+  }
+
+  /**
+   * Updates the addresses from the latest reports. Returns whether every reachable member is
+   * accounted for.
+   */
+  #isComplete(): boolean {
+    const reports = this.#service.overview.reports();
+    for (const [nodeId, { report }] of reports) {
+      if (report.redis === undefined) this.#addresses.delete(nodeId);
+      else this.#addresses.set(nodeId, report.redis);
+    }
+    return this.#service.cluster().members.every(({ nodeId, reachable }) =>
+      !reachable || reports.has(nodeId) || this.#addresses.has(nodeId)
+    );
+  }
+
+  /** Returns every member with a known Redis address. Call `refresh` first. */
+  masters(): Master[] {
+    const { members, routing } = this.#service.cluster();
+    return members.flatMap(({ nodeId, reachable }): Master[] => {
+      const address = this.#addresses.get(nodeId);
+      if (address === undefined) return [];
+      const slots = routing.filter(({ leader }) => leader === nodeId)
+        .flatMap((partition) => partition.slots)
+        .map(([start, end]) => [start, end - 1] as const)
+        .sort(([a], [b]) => a - b);
+      const id = clusterIdOf(nodeId);
+      return [{ nodeId, id, ...parseAddress(address), isReachable: reachable, slots }];
+    });
+  }
+
+  /**
+   * Returns a MOVED redirect to the leader of the key's partition, or undefined if its address is
+   * unknown.
+   */
+  moved(key: Key): ErrorReply | undefined {
+    const { routing } = this.#service.cluster();
+    const partition = this.#service.partitionOf(key);
+    const leader = routing.find((entry) => entry.partition === partition)?.leader;
+    const address = leader === undefined ? undefined : this.#addresses.get(leader);
+    return address === undefined ? undefined : new ErrorReply(`MOVED ${slotOf(key)} ${address}`);
+  }
+}

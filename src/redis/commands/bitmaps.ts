@@ -1,0 +1,243 @@
+// Bitmap commands: SETBIT, GETBIT, BITCOUNT, BITPOS and BITOP. Bit 0 is the most significant bit of
+// the first byte.
+
+import { latin1FromBytes, writeLatin1 } from "../../base/bytes.ts";
+import { REDIS_BITOP_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import { NOT_INTEGER, syntaxError } from "../errors.ts";
+import type { Reply } from "../../redis_data/resp/reply.ts";
+import { checkString, stringOf, written } from "../values.ts";
+import { int64Of, integerOf } from "./arguments.ts";
+import type { Call, Command, ReadThenWrite, Work } from "./command.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
+import { readOne } from "./read_helpers.ts";
+import { BYTES_TYPE } from "../../base/content_type.ts";
+import { rangeOf } from "./strings.ts";
+import { Cost, spend } from "../../redis_data/budget.ts";
+
+/** Largest bit offset that Redis accepts, which corresponds to 512 MiB. */
+const OFFSET_MAX = 2 ** 32 - 1;
+
+/** Parses an offset that counts units of `unitBits` bits. Throws CommandError. */
+export function parseBitOffset(text: string, unitBits = 1): number {
+  const offset = Number(int64Of(text) ?? -1n) * unitBits;
+  if (offset >= 0 && offset <= OFFSET_MAX) return offset;
+  throw new CommandError("ERR bit offset is not an integer or out of range");
+}
+
+function bitAt(text: string, offset: number): number {
+  const byte = offset >>> 3 < text.length ? text.charCodeAt(Math.floor(offset / 8)) : 0;
+  return byte >> (7 - offset % 8) & 1;
+}
+
+function setBit({ words: [, key, place, value] }: Call): ReadThenWrite {
+  const offset = parseBitOffset(place);
+  if (value !== "0" && value !== "1") {
+    throw new CommandError("ERR bit is not an integer or out of range");
+  }
+  const at = Math.floor(offset / 8);
+  return {
+    keys: [key],
+    decide: ([record]) => {
+      const text = stringOf(record) ?? "";
+      const mask = 1 << (7 - offset % 8);
+      const before = at < text.length ? text.charCodeAt(at) : 0;
+      const byte = value === "1" ? before | mask : before & ~mask;
+      // A write that changes nothing must not abort a transaction that watches the key.
+      if (at < text.length && byte === before) {
+        return {
+          operations: [],
+          reply: () => Number(value),
+        };
+      }
+      const bytes = Uint8Array.of(byte);
+      return {
+        operations: [{ kind: "splice", key, offset: at, bytes, contentType: BYTES_TYPE }],
+        reply: () => bitAt(text, offset),
+      };
+    },
+  };
+}
+
+function getBit({ words }: Call): Work {
+  const offset = parseBitOffset(words[2]);
+  return readOne(words[1], (record) => bitAt(stringOf(record) ?? "", offset));
+}
+
+/** Parses the BIT or BYTE option and returns whether indexes count bits. Throws `CommandError`. */
+function countsBits(unit: string | undefined): boolean {
+  if (unit === undefined) return false;
+  const name = unit.toUpperCase();
+  if (name !== "BIT" && name !== "BYTE") throw syntaxError();
+  return name === "BIT";
+}
+
+const ONES = Uint8Array.from(
+  { length: 256 },
+  (_, byte) => byte.toString(2).replaceAll("0", "").length,
+);
+
+function countOnes(text: string, from: number, to: number): number {
+  spend((to - from) / 8 * Cost.step);
+  let count = 0;
+  while (from < to && from % 8 !== 0) count += bitAt(text, from++);
+  for (; from + 8 <= to; from += 8) count += ONES[text.charCodeAt(from / 8)];
+  while (from < to) count += bitAt(text, from++);
+  return count;
+}
+
+function bitCount({ words: [, key, start, end, ...rest] }: Call): Work {
+  if (rest.length > 1 || (start !== undefined && end === undefined)) throw syntaxError();
+  const [first, last] = start === undefined ? [0, -1] : [integerOf(start), integerOf(end)];
+  const inBits = countsBits(rest[0]);
+  return readOne(key, (record) => {
+    const text = stringOf(record) ?? "";
+    const [from, to] = rangeOf(first, last, inBits ? 8 * text.length : text.length);
+    return inBits ? countOnes(text, from, to) : countOnes(text, 8 * from, 8 * to);
+  });
+}
+
+function findBit(text: string, bit: number, from: number, to: number): number {
+  const none = bit === 1 ? 0 : 0xff;
+  const start = from;
+  while (from < to) {
+    if (from % 8 === 0 && from + 8 <= to && text.charCodeAt(from / 8) === none) from += 8;
+    else if (bitAt(text, from) === bit) break;
+    else from++;
+  }
+  spend((from - start) / 8 * Cost.step);
+  return from < to ? from : -1;
+}
+
+function bitPosition({ words: [, key, wanted, start, end, ...rest] }: Call): Work {
+  const bit = int64Of(wanted);
+  if (bit === undefined) throw new CommandError(NOT_INTEGER);
+  if (bit !== 0n && bit !== 1n) throw new CommandError("ERR The bit argument must be 1 or 0.");
+  if (rest.length > 1) throw syntaxError();
+  const first = start === undefined ? 0 : integerOf(start);
+  const last = end === undefined ? -1 : integerOf(end);
+  const unit = countsBits(rest[0]) ? 1 : 8;
+  return readOne(key, (record) => {
+    if (record === undefined) return bit === 1n ? -1 : 0;
+    const text = stringOf(record)!;
+    const length = 8 * text.length / unit;
+    // Unlike BITCOUNT, BITPOS clamps negative indexes to 0 even if the range ends before it starts.
+    const placeOf = (index: number) => index < 0 ? Math.max(0, length + index) : index;
+    const [from, to] = rangeOf(placeOf(first), placeOf(last), length);
+    if (from === to) return -1;
+    const found = findBit(text, Number(bit), from * unit, to * unit);
+    // Without an end index, the string is treated as padded with zeros.
+    return found < 0 && bit === 0n && end === undefined ? to * unit : found;
+  });
+}
+
+const OPERATIONS: Readonly<Record<string, (a: number, b: number) => number>> = {
+  AND: (a, b) => a & b,
+  OR: (a, b) => a | b,
+  XOR: (a, b) => a ^ b,
+};
+
+/**
+ * Combines strings, padded with zeros to `length`, 32 bits at a time. Computes NOT if `combine` is
+ * undefined.
+ */
+function combineBits(
+  [first, ...others]: readonly string[],
+  length: number,
+  combine: ((a: number, b: number) => number) | undefined,
+): string {
+  const result = new Int32Array(Math.ceil(length / 4));
+  const operand = new Int32Array(result.length);
+  writeLatin1(new Uint8Array(result.buffer), 0, first);
+  if (combine === undefined) result.forEach((word, at) => result[at] = ~word);
+  for (const text of others) {
+    writeLatin1(new Uint8Array(operand.fill(0).buffer), 0, text);
+    for (let at = 0; at < result.length; at++) result[at] = combine!(result[at], operand[at]);
+  }
+  return latin1FromBytes(new Uint8Array(result.buffer, 0, length));
+}
+
+function bitOperation({ words: [, name, into, ...keys] }: Call): ReadThenWrite {
+  const operation = name.toUpperCase();
+  const combine = OPERATIONS[operation];
+  if (combine === undefined && operation !== "NOT") throw syntaxError();
+  if (operation === "NOT" && keys.length !== 1) {
+    throw new CommandError("ERR BITOP NOT must be called with a single source key.");
+  }
+  return {
+    keys: [into, ...keys],
+    decide: ([, ...records]) => {
+      records.forEach(checkString);
+      const texts: string[] = [];
+      let length = 0;
+      for (const record of records) {
+        texts.push(stringOf(record) ?? "");
+        length = Math.max(length, texts.at(-1)!.length);
+        if (length * texts.length > REDIS_BITOP_SIZE_BYTES_MAX) {
+          throw new CommandError(
+            `ERR BITOP combines at most ${REDIS_BITOP_SIZE_BYTES_MAX} bytes: the number of keys ` +
+              "times the longest value",
+          );
+        }
+      }
+      if (length === 0) return { operations: [{ kind: "delete", key: into }], reply: () => 0 };
+      spend(length * texts.length * Cost.copiedByte);
+      const made = combineBits(texts, length, combine);
+      return {
+        operations: [{ kind: "put", key: into, ...written(made) }],
+        reply: (): Reply => length,
+      };
+    },
+  };
+}
+
+const ONE_KEY = { first: 1, last: 1, step: 1 } as const;
+const BASE = { group: "bitmap", keys: ONE_KEY, since: "2.2.0" } as const;
+
+export const BIT_COMMANDS: readonly Command[] = [
+  {
+    ...BASE,
+    name: "setbit",
+    arity: 4,
+    flags: ["write", "denyoom"],
+    summary: "Sets a bit and returns its previous value.",
+    reveals: () => true,
+    revise: setBit,
+  },
+  {
+    ...BASE,
+    name: "getbit",
+    arity: 3,
+    flags: ["readonly", "fast"],
+    summary: "Returns a bit.",
+    work: getBit,
+  },
+  {
+    ...BASE,
+    name: "bitcount",
+    arity: -2,
+    flags: ["readonly"],
+    since: "2.6.0",
+    summary: "Counts the set bits in a string.",
+    work: bitCount,
+  },
+  {
+    ...BASE,
+    name: "bitpos",
+    arity: -3,
+    flags: ["readonly"],
+    since: "2.8.7",
+    summary: "Returns the position of the first set or clear bit.",
+    work: bitPosition,
+  },
+  {
+    ...BASE,
+    name: "bitop",
+    arity: -4,
+    flags: ["write", "denyoom"],
+    since: "2.6.0",
+    summary: "Stores the result of a bitwise operation on strings.",
+    keys: { first: 2, last: -1, step: 1 },
+    reveals: () => true,
+    revise: bitOperation,
+  },
+];

@@ -1,0 +1,119 @@
+// Adapts commands to the selected database. Handlers see the client's key names, and a wrapper adds
+// the database's prefix wherever a key reaches the store.
+
+import type { Key, TxnOperation } from "../../store/types.ts";
+import type { Queued } from "../client.ts";
+import { holdsKey, prefixOfDatabase } from "../../redis_data/databases.ts";
+import type { Structures } from "../structures/accessor.ts";
+import { type Call, type Command, type Edit, keysOf, type Work } from "./command.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
+
+/** Cache of wrapped commands, by database and command. */
+const made = new Map<number, WeakMap<Command, Command>>();
+
+/**
+ * Returns a request adapted to a database. Throws `CommandError` if a key belongs to another
+ * database.
+ */
+export function inDatabase(database: number, found: Queued): Queued {
+  const { command, words } = found;
+  if (database === 0) {
+    // Few arguments have the reserved prefix, so the keys are extracted only if one does.
+    if (words.some((word) => !holdsKey(0, word))) checkNames(command, words);
+    return found;
+  }
+  let own = made.get(database);
+  if (own === undefined) made.set(database, own = new WeakMap());
+  let there = own.get(command);
+  if (there === undefined) {
+    there = command.inDatabase?.(database) ?? translated(command, database);
+    own.set(command, there);
+  }
+  return { command: there, words, database };
+}
+
+function checkNames(command: Command, words: readonly string[]): void {
+  const { inDatabase } = command;
+  const names = keysOf(
+    inDatabase === undefined ? command : { ...command, keysOf: undefined },
+    words,
+  );
+  if (names.every((key) => holdsKey(0, key))) return;
+  throw new CommandError(
+    "ERR this key name is reserved for another database; use SELECT to access it",
+  );
+}
+
+function translated(command: Command, database: number): Command {
+  const prefix = prefixOfDatabase(database);
+  const there = (key: Key): Key => prefix + key;
+  const back = (key: Key): Key => key.slice(prefix.length);
+
+  const operation = (one: TxnOperation): TxnOperation => {
+    if (!("key" in one)) return one;
+    const key = there(one.key);
+    return one.kind === "move" ? { ...one, key, from: there(one.from) } : { ...one, key };
+  };
+  const work = (one: Work): Work => ({ ...one, operations: one.operations.map(operation) });
+  const edit = ({ keys, run }: Edit): Edit => ({
+    keys: keys.map(there),
+    run: (structures, timeMs) => run(structuresIn(structures, there), timeMs),
+  });
+  const own = (call: Call): Call => ({ ...call, database });
+
+  const { keys: _places, blockingCall, after, ...facts } = command;
+  const shared = {
+    ...facts,
+    keysOf: (words: readonly string[]) => keysOf(command, words).map(there),
+    after: after && ((call: Call) => after(own(call))),
+    blockingCall: blockingCall && ((call: Call) => {
+      const given = blockingCall(own(call));
+      return {
+        ...given,
+        keys: given.keys.map(there),
+        edit: (keys: readonly Key[]) => edit(given.edit(keys.map(back))),
+      };
+    }),
+  };
+  if ("work" in command) return { ...shared, work: (call) => work(command.work(own(call))) };
+  if ("edit" in command) return { ...shared, edit: (call) => edit(command.edit(own(call))) };
+  if ("revise" in command) {
+    return {
+      ...shared,
+      revise: (call) => {
+        const { keys, decide } = command.revise(own(call));
+        return {
+          keys: keys.map(there),
+          decide: (held, timeMs, listsOf) =>
+            work(decide(held, timeMs, (key) => listsOf(there(key)))),
+        };
+      },
+    };
+  }
+  if ("draft" in command) {
+    return {
+      ...shared,
+      draft: async (call) => {
+        const draft = await command.draft(own(call));
+        return { ...draft, keys: draft.keys.map(there) };
+      },
+    };
+  }
+  if ("steps" in command) return { ...shared, steps: (call) => command.steps(own(call)) };
+  if ("answer" in command) return { ...shared, answer: (call) => command.answer(own(call)) };
+  return { ...shared, choose: (call) => command.choose(own(call)) };
+}
+
+/** Wraps a collection accessor so that it maps the client's key names to store keys. */
+function structuresIn(structures: Structures, there: (key: Key) => Key): Structures {
+  return {
+    need: (keys) => structures.need(Array.from(keys, there)),
+    heldBy: (key) => structures.heldBy(there(key)),
+    text: (key) => structures.text(there(key)),
+    sizeBytes: (key) => structures.sizeBytes(there(key)),
+    find: (key, kind) => structures.find(there(key), kind),
+    open: (key, kind) => structures.open(there(key), kind),
+    changed: (key) => structures.changed(there(key)),
+    replace: (key, kind, structure) => structures.replace(there(key), kind, structure),
+  };
+}

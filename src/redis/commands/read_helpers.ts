@@ -1,0 +1,76 @@
+// Helpers for read-only commands, which read some keys and build a reply from their records.
+
+import { assert } from "../../base/assert.ts";
+import type { Key, PartitionTimeMs, RecordView, TxnOperationResult } from "../../store/types.ts";
+import type { Reply } from "../../redis_data/resp/reply.ts";
+import type { KeptStructures } from "../structures/decoded_cache.ts";
+import { heldIn, sizeBytesIn, type Structures, textIn } from "../structures/accessor.ts";
+import type { Edit, Work } from "./command.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
+
+const VALUE_LOST = "UNKNOWN The value that this command read was lost in a failover; " +
+  "the commands around it were applied";
+
+/**
+ * Returns the record that a `get` read. Throws `CommandError` if a replayed result omitted it and
+ * it could not be restored.
+ */
+export function recordOf(result: TxnOperationResult): RecordView | undefined {
+  if (result.kind !== "get") return undefined;
+  if (result.omitted) throw new CommandError(VALUE_LOST);
+  return result.record;
+}
+
+export function readOne(
+  key: Key,
+  answer: (record: RecordView | undefined, timeMs: PartitionTimeMs) => Reply,
+): Work {
+  return {
+    operations: [{ kind: "get", key }],
+    reply: ([result], timeMs) => answer(recordOf(result), timeMs),
+  };
+}
+
+/** Builds a divisible read of keys that may span partitions. The read as a whole is not atomic. */
+export function readMany(
+  keys: readonly Key[],
+  answer: (records: readonly (RecordView | undefined)[]) => Reply,
+): Work {
+  return {
+    operations: keys.map((key) => ({ kind: "get", key })),
+    reply: (results) => answer(results.map(recordOf)),
+    divisible: true,
+  };
+}
+
+/**
+ * Converts a read-only collection command to plain reads, so that it can be batched with other
+ * reads.
+ */
+export function lookAt(edit: Edit, kept: KeptStructures): Work {
+  const { keys, run } = edit;
+  const unchangeable = (): never =>
+    assert(false, "a read-only command must not modify a collection") as never;
+  return {
+    edit,
+    operations: keys.map((key) => ({ kind: "get", key })),
+    reply: (results, timeMs) => {
+      const records = new Map(keys.map((key, i) => [key, recordOf(results[i])]));
+      const structures: Structures = {
+        need: (all) =>
+          assert(
+            [...all].every((key) => records.has(key)),
+            "a batched read must declare all its keys",
+          ),
+        heldBy: (key) => heldIn(records.get(key)),
+        text: (key) => textIn(records.get(key)),
+        sizeBytes: (key) => sizeBytesIn(records.get(key)),
+        find: (key, kind) => kept.read(records.get(key), kind),
+        open: unchangeable,
+        changed: unchangeable,
+        replace: unchangeable,
+      };
+      return run(structures, timeMs);
+    },
+  };
+}

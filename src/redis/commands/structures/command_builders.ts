@@ -1,0 +1,284 @@
+// Handler builders and argument parsers that the collection commands share: reads, writes, scans
+// and random sampling.
+
+import { REDIS_ITEMS_READ_MAX } from "../../../base/limits.ts";
+import type { Key } from "../../../store/types.ts";
+import { syntaxError } from "../../errors.ts";
+import { matcherOf } from "../../glob.ts";
+import type { Reply } from "../../../redis_data/resp/reply.ts";
+import { checkCount } from "../../../redis_data/large_collections.ts";
+import {
+  type CollectionKind,
+  isLongStructure,
+  type Kind,
+  type StructureKinds,
+} from "../../../redis_data/codec.ts";
+import { integerFrom, integerOf } from "../arguments.ts";
+import type { Call, Command, Edit } from "../command.ts";
+import { CommandError } from "../../../redis_data/command_error.ts";
+import { Cost, spend } from "../../../redis_data/budget.ts";
+
+export const ONE_KEY = { first: 1, last: 1, step: 1 } as const;
+export const TWO_KEYS = { first: 1, last: 2, step: 1 } as const;
+export const ALL_KEYS = { first: 1, last: -1, step: 1 } as const;
+
+/**
+ * Builds a handler that reads the collection under the first key. The reply is `none` if the key is
+ * absent.
+ */
+export function looking<K extends Kind>(
+  kind: K,
+  none: Reply | ((call: Call) => Reply),
+  answer: (structure: StructureKinds[K], call: Call) => Reply,
+): (call: Call) => Edit {
+  return (call) => {
+    const key = call.words[1];
+    return {
+      keys: [key],
+      run: (structures) => {
+        spend(call.words.length * Cost.hashedMember);
+        const structure = structures.find(key, kind);
+        if (structure !== undefined) return answer(structure, call);
+        return typeof none === "function" ? none(call) : none;
+      },
+    };
+  };
+}
+
+/**
+ * Builds a handler that modifies the collection under the first key, starting empty if the key is
+ * absent. `change` reports in `did` whether it modified anything.
+ */
+export function changing<K extends CollectionKind>(
+  kind: K,
+  change: (
+    structure: StructureKinds[K],
+    call: Call,
+  ) => { readonly reply: Reply; readonly did: boolean },
+): (call: Call) => Edit {
+  return (call) => {
+    const key = call.words[1];
+    return {
+      keys: [key],
+      run: (structures) => {
+        spend(call.words.length * Cost.hashedMember);
+        const { reply, did } = change(structures.open(key, kind), call);
+        if (did) structures.changed(key);
+        return reply;
+      },
+    };
+  };
+}
+
+/** An operation on the first non-empty key of a list of keys. */
+export interface FirstOf {
+  readonly keys: readonly Key[];
+  /** Returns the operation for a subset of the keys. */
+  from(keys: readonly Key[]): Edit["run"];
+}
+
+export function editOf({ keys, from }: FirstOf): Edit {
+  return { keys, run: from(keys) };
+}
+
+/** Returns the keys that follow the `numkeys` argument at index `at`. Throws `CommandError`. */
+export function countedKeys(words: readonly string[], at: number): readonly Key[] {
+  const count = integerOf(words[at]);
+  if (count <= 0) {
+    throw new CommandError(`ERR at least 1 input key is needed for '${words[0]}' command`);
+  }
+  if (count > words.length - at - 1) throw syntaxError();
+  return words.slice(at + 1, at + 1 + count);
+}
+
+/** Returns the keys that follow the `numkeys` argument, or none if it is missing or invalid. */
+export function countedKeysIfAny(words: readonly string[], at: number): readonly Key[] {
+  const count = /^\d{1,9}$/.test(words[at]) ? Number(words[at]) : 0;
+  return at + count < words.length ? words.slice(at + 1, at + 1 + count) : [];
+}
+
+/**
+ * Parses the integer value of a command's only option. Returns undefined if it is absent. Throws
+ * `CommandError`.
+ */
+export function countOption(
+  options: readonly string[],
+  name: string,
+  least: number,
+  fault: string,
+): number | undefined {
+  if (options.length === 0) return undefined;
+  if (options[0].toUpperCase() !== name || options.length !== 2) throw syntaxError();
+  return integerFrom(options[1], least, fault);
+}
+
+/**
+ * Converts inclusive indexes, counted from the end if negative, to a half-open range within
+ * `length`.
+ */
+export function placesOf(start: number, end: number, length: number): readonly [number, number] {
+  const from = start < 0 ? Math.max(0, length + start) : start;
+  const to = Math.min(length, (end < 0 ? length + end : end) + 1);
+  return from < to ? [from, to] : [0, 0];
+}
+
+/** A collection whose members can be accessed by index. */
+export interface Placed<T> {
+  readonly size: number;
+  slice(from: number, to: number): readonly T[];
+}
+
+function placed<T>(members: Placed<T> | Iterable<T>): Placed<T> {
+  if ("slice" in members) return members;
+  const all = [...members];
+  spend(all.length * Cost.step);
+  return { size: all.length, slice: (from, to) => all.slice(from, to) };
+}
+
+type Long<S> = Extract<S, { placeAfter(member: string): number }>;
+
+/** Type-specific parts of HSCAN, SSCAN and ZSCAN. */
+interface Scanning<S, T> {
+  /** Returns all members of an inline collection, which is scanned in one reply. */
+  all(structure: S): Iterable<T>;
+  /**
+   * Returns a page of a large collection, in an order that changes to other members do not affect.
+   */
+  page(structure: Long<S>, from: number, to: number): readonly T[];
+  /** Filters a page down to its live members. If omitted, all are live. */
+  membersOf?(structure: Long<S>, page: readonly T[]): readonly T[];
+  /** Returns the reply elements of a member. The first is the string that MATCH applies to. */
+  show(member: T): readonly [text: string, ...rest: Reply[]];
+}
+
+const SCAN_COUNT = 10;
+
+/**
+ * Builds the handler of a collection scan. A cursor identifies the last member examined (invariant:
+ * item-cursors).
+ */
+export function scanning<K extends Exclude<CollectionKind, "list">, T>(
+  kind: K,
+  { all, page, membersOf, show }: Scanning<StructureKinds[K], T>,
+): (call: Call) => Edit {
+  return (call) => {
+    const { context: { cursors }, words: [, , cursor, ...options] } = call;
+    if (!/^\d{1,20}$/.test(cursor)) throw new CommandError("ERR invalid cursor");
+    let pattern = "*";
+    let count = SCAN_COUNT;
+    for (let i = 0; i < options.length; i += 2) {
+      const value = options[i + 1];
+      const option = options[i].toUpperCase();
+      if (value === undefined) throw syntaxError();
+      if (option === "MATCH") pattern = value;
+      else if (option !== "COUNT" || integerOf(value) < 1) throw syntaxError();
+      else count = Math.min(integerOf(value), REDIS_ITEMS_READ_MAX - 1);
+    }
+    const matches = matcherOf(pattern);
+    return looking(kind, ["0", []], (structure) => {
+      let next = "0";
+      let members: Iterable<T>;
+      if (isLongStructure(structure)) {
+        const after = cursor === "0" ? undefined : cursors.find(call.client, cursor)?.after;
+        const from = after === undefined ? 0 : structure.placeAfter(after);
+        // Read one extra member to detect the last page.
+        const found = page(structure as Long<StructureKinds[K]>, from, from + count + 1);
+        if (found.length > count) {
+          next = cursors.keep(call.client, { partition: 0, after: show(found[count - 1])[0] });
+        }
+        const own = found.slice(0, count);
+        members = membersOf?.(structure as Long<StructureKinds[K]>, own) ?? own;
+      } else members = all(structure);
+      const answers: Reply[] = [];
+      for (const member of members) {
+        spend(2 * Cost.element);
+        const shown = show(member);
+        if (matches(shown[0])) answers.push(...shown);
+      }
+      return [next, answers];
+    })(call);
+  };
+}
+
+/**
+ * Draws random members: `count` distinct ones if it is positive, or `-count` with repetition if it
+ * is negative.
+ */
+export function sample<T>(
+  from: Placed<T> | Iterable<T>,
+  count: number,
+  { context: { random } }: Call,
+): T[] {
+  const members = placed(from);
+  const { size } = members;
+  if (size === 0) return [];
+  if ("draft" in members) checkCount(Math.min(size, Math.abs(count)));
+  const at = (place: number) => {
+    spend("draft" in members ? Cost.search : Cost.element);
+    return members.slice(place, place + 1)[0];
+  };
+  if (count < 0) {
+    if (-count > SAMPLE_MAX) {
+      throw new CommandError(`ERR value is out of range: the limit is ${SAMPLE_MAX} members`);
+    }
+    spend(-count * Cost.element);
+    // With more draws than members, each member is read once and then shared.
+    const all = -count >= size ? members.slice(0, size) : undefined;
+    const drawn: T[] = [];
+    while (drawn.length < -count) {
+      const place = random.int(size);
+      drawn.push(all === undefined ? at(place) : all[place]);
+    }
+    return drawn;
+  }
+  spend(Math.min(count, size) * Cost.hashedMember);
+  if (count >= size) return [...members.slice(0, size)];
+  // Partial Fisher-Yates shuffle, with the swapped positions kept in a sparse map.
+  const moved = new Map<number, number>();
+  return Array.from({ length: count }, (_, i) => {
+    const other = i + random.int(size - i);
+    const place = moved.get(other) ?? other;
+    moved.set(other, moved.get(i) ?? i);
+    return at(place);
+  });
+}
+
+/**
+ * Builds the handler of SRANDMEMBER, HRANDFIELD or ZRANDMEMBER. `whole` describes the option that
+ * adds values or scores to the reply.
+ */
+export function sampling<K extends Exclude<CollectionKind, "list">, T>(
+  kind: K,
+  membersOf: (structure: StructureKinds[K]) => Placed<T> | Iterable<T>,
+  textOf: (member: T) => string,
+  whole?: { readonly option: string; reply(members: readonly T[]): Reply },
+): (call: Call) => Edit {
+  return (call) => {
+    const [, , count, ...options] = call.words;
+    const isWhole = whole !== undefined && options[0]?.toUpperCase() === whole.option;
+    if (count === undefined) {
+      return looking(kind, null, (one) => textOf(sample(membersOf(one), 1, call)[0]))(call);
+    }
+    const wanted = integerOf(count);
+    if (options.length > (isWhole ? 1 : 0)) throw syntaxError();
+    return looking(kind, [], (structure) => {
+      const found = sample(membersOf(structure), wanted, call);
+      if (isWhole) spend(found.length * 2 * Cost.nestedReply);
+      return isWhole ? whole.reply(found) : found.map(textOf);
+    })(call);
+  };
+}
+
+/** Maximum number of draws with repetition. */
+const SAMPLE_MAX = 1_000_000;
+
+type Common = Pick<Command, "group" | "keys" | "since">;
+type Entry =
+  & { readonly edit: (call: Call) => Edit }
+  & Omit<Command, keyof Common>
+  & Partial<Common>;
+
+/** Adds the common properties of a command family to each entry. */
+export function family(common: Common, entries: readonly Entry[]): readonly Command[] {
+  return entries.map((entry) => ({ ...common, ...entry }));
+}

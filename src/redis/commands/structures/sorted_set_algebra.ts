@@ -1,0 +1,228 @@
+// Union, intersection and difference of sorted sets. A plain set is treated as a sorted set whose
+// scores are 1.
+
+import type { Key } from "../../../store/types.ts";
+import { syntaxError } from "../../errors.ts";
+import type { Reply } from "../../../redis_data/resp/reply.ts";
+import type { Structures } from "../../structures/accessor.ts";
+import { SortedSet } from "../../../redis_data/sorted_set.ts";
+import type { Call, Command, Edit } from "../command.ts";
+import { CommandError } from "../../../redis_data/command_error.ts";
+import { countedKeys, countedKeysIfAny, countOption, family } from "./command_builders.ts";
+import { numberOf } from "./scores.ts";
+import { scoredReply } from "./sorted_sets.ts";
+import { Cost, hashCost, spend } from "../../../redis_data/budget.ts";
+
+type Scores = ReadonlyMap<string, number>;
+type Aggregate = (a: number, b: number) => number;
+type Combine = (all: readonly Scores[], aggregate: Aggregate) => Map<string, number>;
+
+/** Replaces NaN, from `inf - inf` or `inf * 0`, with 0, as Redis does. */
+function orZero(score: number): number {
+  return Number.isNaN(score) ? 0 : score;
+}
+
+const sum: Aggregate = (a, b) => orZero(a + b);
+/** AGGREGATE functions. The second operand may be NaN. */
+const AGGREGATES: Readonly<Record<string, Aggregate>> = {
+  SUM: sum,
+  MIN: (a, b) => b < a ? b : a,
+  MAX: (a, b) => b > a ? b : a,
+};
+
+const union: Combine = (all, aggregate) => {
+  const made = new Map<string, number>();
+  for (const scores of all) {
+    for (const [member, score] of scores) {
+      const before = made.get(member);
+      const own = orZero(score);
+      made.set(member, before === undefined ? own : aggregate(before, own));
+    }
+  }
+  return made;
+};
+
+const intersection: Combine = (all, aggregate) => {
+  // With infinite scores the order of aggregation matters, and Redis starts with the smallest set.
+  const [smallest, ...others] = [...all].sort((a, b) => a.size - b.size);
+  return new Map(
+    [...smallest].filter(([member]) => others.every((one) => one.has(member)))
+      .map(([member, score]) => [
+        member,
+        others.reduce((made, one) => aggregate(made, one.get(member)!), orZero(score)),
+      ]),
+  );
+};
+
+const difference: Combine = ([first, ...others]) =>
+  new Map([...first].filter(([member]) => {
+    spend(others.length * Cost.element);
+    return !others.some((one) => one.has(member));
+  }));
+
+/** A member is hashed when its set is read, when the sets are combined, and in the result. */
+const HASHES_PER_MEMBER = 3;
+
+function scoresOf(structures: Structures, key: Key, weight: number): Scores {
+  if (structures.heldBy(key) === "set") {
+    const members = [...structures.find(key, "set")!];
+    for (const member of members) spend(HASHES_PER_MEMBER * hashCost(member));
+    return new Map(members.map((member) => [member, weight]));
+  }
+  const sorted = structures.find(key, "zset");
+  const members = sorted?.slice(0, sorted.size) ?? [];
+  for (const { member } of members) spend(HASHES_PER_MEMBER * hashCost(member));
+  return new Map(members.map(({ member, score }) => [member, score * weight]));
+}
+
+interface CombinationOptions {
+  readonly keys: readonly Key[];
+  readonly weights: readonly number[];
+  readonly aggregate: Aggregate;
+  readonly withScores: boolean;
+}
+
+/** Parses the keys and options, given the index `at` of the `numkeys` argument. */
+function wishOf(words: readonly string[], at: number, isDifference: boolean): CombinationOptions {
+  const keys = countedKeys(words, at);
+  let weights = keys.map(() => 1);
+  let aggregate = sum;
+  let withScores = false;
+  const options = words.slice(at + 1 + keys.length);
+  for (let i = 0; i < options.length; i++) {
+    const option = options[i].toUpperCase();
+    if (option === "WITHSCORES" && at === 1) withScores = true;
+    else if (option === "WEIGHTS" && !isDifference && i + keys.length < options.length) {
+      weights = options.slice(i + 1, i + 1 + keys.length).map((text) => {
+        const weight = numberOf(text);
+        if (weight === undefined) throw new CommandError("ERR weight value is not a float");
+        return weight;
+      });
+      i += keys.length;
+    } else if (option === "AGGREGATE" && !isDifference && i + 1 < options.length) {
+      const wanted = AGGREGATES[options[++i].toUpperCase()];
+      if (wanted === undefined) throw syntaxError();
+      aggregate = wanted;
+    } else throw syntaxError();
+  }
+  return { keys, weights, aggregate, withScores };
+}
+
+function made(
+  structures: Structures,
+  combine: Combine,
+  { keys, weights, aggregate }: CombinationOptions,
+): SortedSet {
+  spend(keys.length * Cost.key);
+  const all = keys.map((key, i) => scoresOf(structures, key, weights[i]));
+  return new SortedSet(
+    Array.from(combine(all, aggregate), ([member, score]) => ({ member, score })),
+  );
+}
+
+function answering(combine: Combine): (call: Call) => Edit {
+  return ({ words }) => {
+    const wish = wishOf(words, 1, combine === difference);
+    return {
+      keys: wish.keys,
+      run: (structures): Reply => {
+        const { ranked } = made(structures, combine, wish);
+        return wish.withScores ? scoredReply(ranked) : ranked.map(({ member }) => member);
+      },
+    };
+  };
+}
+
+function storing(combine: Combine): (call: Call) => Edit {
+  return ({ words }) => {
+    const into = words[1];
+    const wish = wishOf(words, 2, combine === difference);
+    return {
+      keys: [into, ...wish.keys],
+      run: (structures) => {
+        const { ranked } = made(structures, combine, wish);
+        // Weights can produce -0, which appears in replies but is stored as 0.
+        const kept = ranked.map(({ member, score }) => ({ member, score: score + 0 }));
+        structures.replace(into, "zset", new SortedSet(kept));
+        return kept.length;
+      },
+    };
+  };
+}
+
+function intersectionSize({ words }: Call): Edit {
+  const keys = countedKeys(words, 1);
+  const options = words.slice(2 + keys.length);
+  const most = countOption(options, "LIMIT", 0, "LIMIT can't be negative") || Infinity;
+  const wish = { keys, weights: keys.map(() => 1), aggregate: sum, withScores: false };
+  return { keys, run: (structures) => Math.min(most, made(structures, intersection, wish).size) };
+}
+
+const READS = ["readonly", "movablekeys"] as const;
+const WRITES = ["write", "denyoom", "movablekeys"] as const;
+
+function keysAt(at: number): (words: readonly string[]) => readonly Key[] {
+  return (words) => {
+    const sources = countedKeysIfAny(words, at);
+    return sources.length === 0 ? [] : [...words.slice(1, at), ...sources];
+  };
+}
+
+const reads = { arity: -3, flags: READS, since: "6.2.0", keysOf: keysAt(1) } as const;
+const writes = {
+  arity: -4,
+  flags: WRITES,
+  since: "2.0.0",
+  keysOf: keysAt(2),
+  reveals: () => true,
+} as const;
+
+export const SORTED_SET_COMBINATION_COMMANDS: readonly Command[] = family(
+  { group: "sorted-set", since: "2.0.0" },
+  [
+    {
+      ...reads,
+      name: "zunion",
+      summary: "Returns the union of sorted sets.",
+      edit: answering(union),
+    },
+    {
+      ...reads,
+      name: "zinter",
+      summary: "Returns the intersection of sorted sets.",
+      edit: answering(intersection),
+    },
+    {
+      ...reads,
+      name: "zdiff",
+      summary: "Returns the difference of sorted sets.",
+      edit: answering(difference),
+    },
+    {
+      ...reads,
+      name: "zintercard",
+      since: "7.0.0",
+      summary: "Returns the size of the intersection of sorted sets.",
+      edit: intersectionSize,
+    },
+    {
+      ...writes,
+      name: "zunionstore",
+      summary: "Stores the union of sorted sets.",
+      edit: storing(union),
+    },
+    {
+      ...writes,
+      name: "zinterstore",
+      summary: "Stores the intersection of sorted sets.",
+      edit: storing(intersection),
+    },
+    {
+      ...writes,
+      name: "zdiffstore",
+      since: "6.2.0",
+      summary: "Stores the difference of sorted sets.",
+      edit: storing(difference),
+    },
+  ],
+);

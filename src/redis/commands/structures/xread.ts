@@ -1,0 +1,109 @@
+// XREAD and XREADGROUP, including their blocking forms. Every XREAD client sees every entry, while
+// the consumers of a group divide the entries among themselves (see `xreadgroup.ts`).
+
+import type { Key } from "../../../store/types.ts";
+import { KeyedReply, NO_LIST } from "../../../redis_data/resp/reply.ts";
+import type { Stream } from "../../../redis_data/stream.ts";
+import { GREATEST_ID, idAfter, type StreamId, ZERO_ID } from "../../../redis_data/stream_id.ts";
+import type { BlockingCall, Call, Command, Edit } from "../command.ts";
+import { CommandError } from "../../../redis_data/command_error.ts";
+import { entryReply, idOf } from "./stream_arguments.ts";
+import { readForGroup } from "./xreadgroup.ts";
+import { streamKeysOf, type StreamReadOptions, waits, wishOf } from "./xread_arguments.ts";
+
+/** The ID after which each stream is read, by its index in the request. */
+type Starts = Map<number, StreamId>;
+
+/** Resolves the ID after which a stream is read. Throws `CommandError`. */
+function startOf(stream: Stream | undefined, after: string): StreamId {
+  if (after === "$") return stream?.last ?? ZERO_ID;
+  if (after !== ">") return idOf(after);
+  throw new CommandError(
+    "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
+  );
+}
+
+/**
+ * Reads the streams in `keys`. Records the start IDs in `starts`, so that `$` keeps its meaning on
+ * a retry.
+ */
+function read(wish: StreamReadOptions, keys: ReadonlySet<Key>, starts: Starts): Edit["run"] {
+  const known = new Map(starts);
+  return (structures) => {
+    const found = wish.streams.flatMap(({ key, after }, i) => {
+      if (!keys.has(key)) return [];
+      const stream = structures.find(key, "stream");
+      const start = known.get(i) ?? startOf(stream, after);
+      starts.set(i, start);
+      return stream === undefined ? [] : [{ key, stream, first: idAfter(start) }];
+    });
+    const replies = found.flatMap(({ key, stream, first }) => {
+      const entries = first === undefined ? [] : stream.range(first, GREATEST_ID, wish.countMax);
+      return entries.length === 0 ? [] : [[key, entries.map(entryReply)] as const];
+    });
+    return replies.length === 0 ? NO_LIST : new KeyedReply(replies);
+  };
+}
+
+function edit({ words }: Call): Edit {
+  const wish = wishOf(words);
+  const keys = new Set(wish.streams.map(({ key }) => key));
+  const run = wish.consumer === undefined
+    ? read(wish, keys, new Map())
+    : readForGroup(wish, wish.consumer, keys, false);
+  return { keys: [...keys], run };
+}
+
+function blockingCall({ words }: Call): BlockingCall {
+  const wish = wishOf(words);
+  const { consumer } = wish;
+  const starts: Starts = new Map();
+  const tried = new Set<Key>();
+  return {
+    keys: [...new Set(wish.streams.map(({ key }) => key))],
+    timeoutMs: wish.timeoutMs ?? Infinity,
+    ignoresOtherTypes: consumer === undefined,
+    queue: consumer && `group ${consumer.groupName}`,
+    needsKeys: consumer !== undefined,
+    // Substitute the resolved start IDs, because `$` would refer to a later ID on a retry.
+    words: () => words.map((word, i) => starts.get(i + wish.streams.length - words.length) ?? word),
+    edit: (keys) => {
+      const own = new Set(keys);
+      const hasWaited = tried.isSupersetOf(own);
+      for (const key of keys) tried.add(key);
+      const run = consumer === undefined
+        ? read(wish, own, starts)
+        : readForGroup(wish, consumer, own, hasWaited);
+      return { keys, run };
+    },
+  };
+}
+
+/** Adds the blocking variant, which is used if the request has the BLOCK option. */
+function withVariant(command: Command & { readonly edit: (call: Call) => Edit }): Command {
+  const waiting = { ...command, blockingCall };
+  return {
+    ...command,
+    variant: (words) => waits(words) ? waiting : undefined,
+  };
+}
+
+const BASE = { group: "stream", since: "5.0.0", keysOf: streamKeysOf, edit } as const;
+
+export const STREAM_READING_COMMANDS: readonly Command[] = [
+  withVariant({
+    ...BASE,
+    name: "xread",
+    arity: -4,
+    flags: ["readonly", "blocking", "movablekeys"],
+    summary: "Returns the entries of streams after the given IDs, optionally blocking.",
+  }),
+  withVariant({
+    ...BASE,
+    name: "xreadgroup",
+    arity: -7,
+    flags: ["write", "blocking", "movablekeys"],
+    summary: "Returns entries for a consumer of a group, optionally blocking.",
+    reveals: () => true,
+  }),
+];

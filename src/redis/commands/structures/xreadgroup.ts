@@ -1,0 +1,116 @@
+// Delivery logic of XREADGROUP. Each new entry goes to one consumer of the group, and a consumer
+// can re-read its own pending entries.
+
+import type { Key } from "../../../store/types.ts";
+import { KeyedReply, NO_LIST, type Reply } from "../../../redis_data/resp/reply.ts";
+import type { Structures } from "../../structures/accessor.ts";
+import type { Stream } from "../../../redis_data/stream.ts";
+import type { ConsumerGroup } from "../../../redis_data/stream_group.ts";
+import { GREATEST_ID, idAfter, type StreamId } from "../../../redis_data/stream_id.ts";
+import type { Edit } from "../command.ts";
+import { CommandError } from "../../../redis_data/command_error.ts";
+import { entryReply, groupIn, idOf } from "./stream_arguments.ts";
+import type { Consumer, StreamReadOptions } from "./xread_arguments.ts";
+import { REDIS_DELIVERIES_MAX } from "../../../base/limits.ts";
+
+interface Shared {
+  readonly stream: Stream;
+  readonly group: ConsumerGroup;
+}
+
+/**
+ * Returns a stream and its group. Throws `CommandError`, with a different text if the client was
+ * blocked.
+ */
+function sharedIn(structures: Structures, key: Key, groupName: string, hasWaited: boolean): Shared {
+  if (!hasWaited) return groupIn(structures, key, groupName, " in XREADGROUP with GROUP option");
+  if (structures.heldBy(key) !== "stream") {
+    throw new CommandError("UNBLOCKED the stream key no longer exists");
+  }
+  const stream = structures.find(key, "stream")!;
+  const group = stream.groups.get(groupName);
+  if (group !== undefined) return { stream, group };
+  throw new CommandError(
+    "NOGROUP the consumer group this client was blocked on no longer exists",
+  );
+}
+
+/** Delivers entries that no consumer of the group has received yet. */
+function takeNew(
+  { stream, group }: Shared,
+  wish: StreamReadOptions,
+  consumer: string,
+  timeMs: number,
+): Reply[] {
+  const first = idAfter(group.last);
+  const entries = first === undefined ? [] : stream.range(first, GREATEST_ID, wish.countMax);
+  for (const { id } of entries) {
+    stream.advance(group, id);
+    if (wish.staysPending) group.put({ id, consumer, deliveredMs: timeMs, deliveries: 1 });
+  }
+  return entries.map(entryReply);
+}
+
+/** Redelivers the consumer's pending entries. */
+function takeAgain(
+  { stream, group }: Shared,
+  after: StreamId,
+  { countMax }: StreamReadOptions,
+  consumer: string,
+  timeMs: number,
+): Reply[] {
+  return group.pendingOf(consumer, after, countMax)
+    .map((pending): Reply => {
+      const entry = stream.find(pending.id);
+      if (entry === undefined) return [pending.id, NO_LIST];
+      group.put({ ...pending, deliveredMs: timeMs, deliveries: pending.deliveries + 1 });
+      return entryReply(entry);
+    });
+}
+
+/** Validates the ID argument of XREADGROUP. Throws `CommandError`. */
+function checkGroupStart(after: string): void {
+  if (after === "$") {
+    throw new CommandError(
+      "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this " +
+        "consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return " +
+        "an empty result set.",
+    );
+  }
+  if (after !== ">") idOf(after);
+}
+
+/**
+ * Builds one XREADGROUP attempt. `hasWaited` means that the client has blocked on these streams, so
+ * their groups existed earlier.
+ */
+export function readForGroup(
+  wish: StreamReadOptions,
+  { groupName, name }: Consumer,
+  keys: ReadonlySet<Key>,
+  hasWaited: boolean,
+): Edit["run"] {
+  return (structures, timeMs) => {
+    const found = wish.streams.filter(({ key }) => keys.has(key)).map(({ key, after }) => {
+      const shared = sharedIn(structures, key, groupName, hasWaited);
+      checkGroupStart(after);
+      return { key, after, shared };
+    });
+    const replies: [Key, Reply][] = [];
+    let deliveriesLeft = REDIS_DELIVERIES_MAX;
+    for (const { key, after, shared } of found) {
+      // Allow at least one entry per stream, because an empty list would mean that the stream has
+      // none.
+      const own = { ...wish, countMax: Math.min(wish.countMax, Math.max(1, deliveriesLeft)) };
+      const entries = after === ">"
+        ? takeNew(shared, own, name, timeMs)
+        : takeAgain(shared, idOf(after), own, name, timeMs);
+      deliveriesLeft -= entries.length;
+      if (entries.length === 0 && after === ">") continue;
+      shared.group.seenMs.set(name, timeMs);
+      structures.changed(key);
+      replies.push([key, entries]);
+    }
+    return replies.length === 0 ? NO_LIST : new KeyedReply(replies);
+  };
+}

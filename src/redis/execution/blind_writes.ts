@@ -1,0 +1,85 @@
+// Fast path for blind writes such as plain SET and DEL. They are proposed as independent changes
+// that share log entries with other clients' writes (`store/entries/batched_entry.ts`), instead of
+// as a transaction.
+//
+// Only the partition's leader uses this path. It learns the outcome of each proposal, so it needs
+// no idempotency session to retry (invariant: frontend-sessions).
+
+import { assert } from "../../base/assert.ts";
+import type { LogIndex } from "../../base/ids.ts";
+import type {
+  Change,
+  Failure,
+  NodeService,
+  RequestOptions,
+  WriteAnswer,
+} from "../../node/service.ts";
+import type { TxnOperation, TxnOperationResult } from "../../store/types.ts";
+
+/** Converts an operation to a blind write. Returns undefined if it needs a transaction. */
+function changeOf(operation: TxnOperation): Change | undefined {
+  if (operation.kind === "delete" && !operation.previous) {
+    return { command: { kind: "delete", key: operation.key } };
+  }
+  if (operation.kind !== "put" || operation.only !== undefined || operation.previous) {
+    return undefined;
+  }
+  const { key, value, contentType, expiry } = operation;
+  let { ttlMs } = operation;
+  if (expiry?.kind === "after") ttlMs = expiry.ttlMs;
+  else if (expiry !== undefined && expiry.kind !== "none") return undefined;
+  return { command: { kind: "put", key, value, contentType, ttlMs } };
+}
+
+/** Converts operations to blind writes. Returns undefined if any of them needs a transaction. */
+export function plainChanges(operations: readonly TxnOperation[]): Change[] | undefined {
+  const changes: Change[] = [];
+  for (const operation of operations) {
+    const change = changeOf(operation);
+    if (change === undefined) return undefined;
+    changes.push(change);
+  }
+  return changes;
+}
+
+/** Results of the leading changes that succeeded, and the failure of the next change, if any. */
+export interface ChangesDone {
+  readonly results: readonly TxnOperationResult[];
+  /** Log index of the last successful change. */
+  readonly appliedIndex: LogIndex;
+  readonly timeMs: number;
+  readonly failure?: Failure;
+}
+
+/** Proposes blind writes in order. Never rejects. */
+export async function writeChanges(
+  service: Pick<NodeService, "writeEach">,
+  changes: readonly Change[],
+  options: RequestOptions,
+): Promise<ChangesDone> {
+  const answers = await service.writeEach(changes, options);
+  const results: TxnOperationResult[] = [];
+  let appliedIndex: LogIndex = 0;
+  let timeMs = 0;
+  for (const answer of answers) {
+    if (!answer.ok) return { results, appliedIndex, timeMs, failure: answer };
+    results.push(resultOf(answer));
+    appliedIndex = answer.applied.appliedIndex;
+    timeMs = answer.timeMs ?? 0;
+  }
+  return { results, appliedIndex, timeMs };
+}
+
+function resultOf({ applied: { result, appliedIndex } }: WriteAnswer): TxnOperationResult {
+  switch (result.kind) {
+    case "put":
+      return result;
+    case "deleted":
+      return { kind: "delete", deleted: true, revision: result.revision };
+    default: {
+      assert(result.kind === "not-found", "an unconditional change cannot be rejected");
+      const revision: number = appliedIndex;
+      return { kind: "delete", deleted: false, revision };
+    }
+  }
+}

@@ -1,0 +1,50 @@
+// Decorators that observe the keys a draft accesses. A draft runs speculatively on records that it
+// shares with other clients' drafts, and may find more keys as it runs, so its declared keys are not
+// enough to authorize it or to know what it wrote.
+
+import type { Scope } from "../../auth/mod.ts";
+import type { Revision } from "../../base/ids.ts";
+import type { Failure } from "../../node/service.ts";
+import type { Key } from "../../store/types.ts";
+import { failureReply } from "../errors.ts";
+import type { Draft } from "./speculative_command.ts";
+import { Impossible } from "./speculative_txn.ts";
+
+function enforce(denial: Failure | undefined): void {
+  if (denial !== undefined) throw new Impossible(failureReply(denial));
+}
+
+/** Returns a draft that fails without effect if it leaves `scope`, or runs after a revocation. */
+export function scopedDraft(draft: Draft, scope: Scope): Draft {
+  return {
+    ...draft,
+    tryOut: (dryRun) => {
+      enforce(scope.checkRole("lookup"));
+      return dryRun.observe(
+        (key, writes) => enforce(scope.checkGranted(writes ? "write" : "lookup", key)),
+        () => draft.tryOut(dryRun),
+      );
+    },
+  };
+}
+
+/** Returns a draft that reports the keys it may have changed, once it has taken effect. */
+export function reportingDraft(
+  draft: Draft,
+  report: (key: Key, revision: Revision) => void,
+): Draft {
+  return {
+    ...draft,
+    tryOut: (dryRun) => {
+      const written = new Set<Key>();
+      dryRun.afterwards((appliedIndex) => {
+        const revision: number = appliedIndex; // a revision is the log index of the change
+        for (const key of written) report(key, revision);
+      });
+      return dryRun.observe(
+        (key, writes) => void (writes && written.add(key)),
+        () => draft.tryOut(dryRun),
+      );
+    },
+  };
+}

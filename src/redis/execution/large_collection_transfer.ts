@@ -1,0 +1,78 @@
+// Copies and fetches large collections for cross-partition commands. A command normally reads the
+// items from the local replica. These functions copy them to another key, or fetch them from
+// another node.
+
+import { concatBytes } from "../../base/bytes.ts";
+import { ITEMS_PAGE_MAX, TXN_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import type { Failure } from "../../node/service.ts";
+import {
+  editsOfDocument,
+  type Lists,
+  listsMadeBy,
+  piecesOf,
+  plainValue,
+  wholeValue,
+} from "../../store/mod.ts";
+import type { EditOperation, ItemsPosition, Key, RecordView } from "../../store/types.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
+import { type KeyspaceOptions, persist } from "./keyspace_results.ts";
+
+export const TOO_LARGE_TO_COPY =
+  `ERR Cannot copy a collection of more than ${TXN_SIZE_BYTES_MAX} ` +
+  "bytes in one step; RENAME takes any size if all keys of the request have the same {tag}";
+
+/**
+ * Returns the operation that stores a copy of a large collection under `key`. Throws
+ * `CommandError`.
+ */
+export function copyLongValue(
+  key: Key,
+  { contentType, expiry }: Pick<EditOperation, "contentType" | "expiry">,
+  lists: Lists,
+): EditOperation {
+  const pieces: Uint8Array[] = [];
+  let sizeBytes = 0;
+  for (const piece of piecesOf(lists)) {
+    sizeBytes += piece.length;
+    if (sizeBytes > TXN_SIZE_BYTES_MAX) throw new CommandError(TOO_LARGE_TO_COPY);
+    pieces.push(piece);
+  }
+  return { kind: "edit", key, contentType, isNew: true, edits: concatBytes(pieces), expiry };
+}
+
+export interface FetchedItems {
+  readonly ok: true;
+  readonly revision: RecordView["revision"];
+  readonly lists: Lists;
+  readonly sizeBytes: number;
+}
+
+/**
+ * Reads all items of one revision of a large collection from its partition's leader, page by page.
+ */
+export async function fetchItems(
+  options: KeyspaceOptions,
+  { key, revision, contentType }: RecordView,
+  sizeBytesMax: number,
+): Promise<FetchedItems | "changed" | "too-large" | Failure> {
+  const pieces: Uint8Array[] = [];
+  let sizeBytes = 0;
+  let after: ItemsPosition | undefined;
+  do {
+    const query = { key, after, itemsMax: ITEMS_PAGE_MAX };
+    const page = await persist(
+      options,
+      options.timeoutMs,
+      (request) => options.service.readItems(query, request),
+    );
+    if (!page.ok) return page;
+    if (page.record?.revision !== revision) return "changed";
+    const document = plainValue(wholeValue(page.record.value));
+    const { edits } = editsOfDocument(contentType, document, after === undefined)!;
+    sizeBytes += edits.length;
+    if (sizeBytes > sizeBytesMax) return "too-large";
+    pieces.push(edits);
+    after = page.next;
+  } while (after !== undefined);
+  return { ok: true, revision, lists: listsMadeBy(concatBytes(pieces)), sizeBytes };
+}

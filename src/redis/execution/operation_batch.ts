@@ -1,0 +1,157 @@
+// Batches of store operations for one connection's pipeline. Consecutive commands for a partition
+// are merged into a batch, which can be split between commands or within a divisible command such
+// as MGET.
+
+import { assert } from "../../base/assert.ts";
+import {
+  READ_RECORDS_MAX,
+  REDIS_REPLY_SIZE_BYTES_MAX,
+  TXN_OPERATIONS_MAX,
+} from "../../base/limits.ts";
+import type { Failure } from "../../node/service.ts";
+import { storedLength } from "../../store/mod.ts";
+import type { Key, TxnOperation, TxnOperationResult } from "../../store/types.ts";
+import type { Call, Work } from "../commands/command.ts";
+import { type Done, isRead } from "./keyspace_results.ts";
+import { NO_LIST, type Reply } from "../../redis_data/resp/reply.ts";
+import { REPLY_TOO_LARGE } from "../../redis_data/budget.ts";
+
+/** A command whose store operations are in flight. */
+export interface Task {
+  readonly work: Work;
+  readonly call: Call;
+  /** Results by operation index. */
+  readonly results: TxnOperationResult[];
+  /** Number of operations that have no result yet. */
+  missing: number;
+  failure: Failure | undefined;
+  /** Final reply, if it is decided without `results`, for example by an error. */
+  reply: Reply | undefined;
+  /** Whether at least one operation has been executed. */
+  isBegun: boolean;
+  /** Total size of the values in `results`. */
+  readBytes: number;
+  timeMs: number;
+}
+
+export function taskOf(work: Work, call: Call): Task {
+  return {
+    work,
+    call,
+    results: [],
+    missing: work.operations.length,
+    failure: undefined,
+    reply: undefined,
+    isBegun: false,
+    readBytes: 0,
+    timeMs: 0,
+  };
+}
+
+/** Operations on one partition that are submitted together, in order. */
+export interface Portion {
+  readonly operations: readonly TxnOperation[];
+  /** Task of each operation. */
+  readonly owners: readonly Task[];
+  /** Index of each operation within its task. */
+  readonly places: readonly number[];
+}
+
+/** A batch under construction. */
+export class OpenPortion implements Portion {
+  readonly operations: TxnOperation[] = [];
+  readonly owners: Task[] = [];
+  readonly places: number[] = [];
+  #onlyReads = true;
+
+  /** Returns whether `count` operations of a task, starting with `next`, may join the batch. */
+  hasRoom(task: Task, next: TxnOperation, count: number): boolean {
+    const last = this.owners.at(-1);
+    const isGuarded = (task.work.requires ?? last?.work.requires) !== undefined;
+    if (isGuarded && last !== undefined && last !== task) return false;
+    const max = this.#onlyReads && isRead(next) ? READ_RECORDS_MAX : TXN_OPERATIONS_MAX;
+    return this.operations.length + count <= max;
+  }
+
+  add(task: Task, place: number): void {
+    const operation = task.work.operations[place];
+    this.operations.push(operation);
+    this.owners.push(task);
+    this.places.push(place);
+    this.#onlyReads &&= isRead(operation);
+  }
+}
+
+/** Returns the key by which an operation is routed. */
+export function keyOf(operation: TxnOperation): Key {
+  assert("key" in operation, "every operation of a Redis command has a key");
+  return operation.key;
+}
+
+function part({ operations, owners, places }: Portion, from: number, to?: number): Portion {
+  return {
+    operations: operations.slice(from, to),
+    owners: owners.slice(from, to),
+    places: places.slice(from, to),
+  };
+}
+
+function isSeam({ owners }: Portion, at: number): boolean {
+  return owners[at] !== owners[at - 1] || owners[at].work.divisible === true;
+}
+
+/** Returns whether the batch can be split without breaking an atomic command. */
+export function mayBeCut({ owners }: Portion): boolean {
+  const [first] = owners;
+  return owners.length > 1 && (owners.at(-1) !== first || first.work.divisible === true);
+}
+
+/**
+ * Splits a batch in two, after `count` operations if allowed and otherwise at a nearby command
+ * boundary. Returns undefined if it cannot be split.
+ */
+export function cut(portion: Portion, count: number): [Portion, Portion] | undefined {
+  if (!mayBeCut(portion)) return undefined;
+  let at = Math.max(1, count);
+  while (at > 0 && !isSeam(portion, at)) at--;
+  if (at === 0) { for (at = count + 1; !isSeam(portion, at);) at++; }
+  return [part(portion, 0, at), part(portion, at)];
+}
+
+/** Splits a batch into one batch per task. */
+export function singlesOf(portion: Portion): Portion[] {
+  const singles: Portion[] = [];
+  const { owners } = portion;
+  for (let from = 0, to = 1; from < owners.length; from = to++) {
+    while (to < owners.length && owners[to] === owners[from]) to++;
+    singles.push(part(portion, from, to));
+  }
+  return singles;
+}
+
+/** Result of a batch. */
+export type Delivered = Failure | Omit<Done, "appliedIndex">;
+
+/** Distributes a batch's result to its tasks. Returns the total size of the values read. */
+export function deliver({ owners, places }: Portion, outcome: Delivered): number {
+  let readBytes = 0;
+  owners.forEach((owner, i) => {
+    owner.missing--;
+    if (!outcome.ok) owner.failure ??= outcome;
+    else if (!outcome.succeeded) owner.reply = NO_LIST;
+    else {
+      const result = outcome.results[i];
+      owner.results[places[i]] = result;
+      owner.isBegun = true;
+      owner.timeMs = outcome.timeMs;
+      if (result.kind !== "get" || result.omitted || result.record === undefined) return;
+      const sizeBytes = storedLength(result.record.value);
+      readBytes += sizeBytes;
+      owner.readBytes += sizeBytes;
+      if (owner.readBytes <= REDIS_REPLY_SIZE_BYTES_MAX) return;
+      owner.reply = REPLY_TOO_LARGE;
+      owner.results.length = 0;
+    }
+  });
+  return readBytes;
+}

@@ -1,0 +1,47 @@
+// Replaces a put of a JSON collection with a splice if only a suffix has changed. Appending to a
+// stream or a list then adds a few bytes to the log and to replication, regardless of the
+// collection's size.
+
+import { bytesFromLatin1 } from "../../base/bytes.ts";
+import { isLong, plainValue, wholeValue } from "../../store/mod.ts";
+import type { PutOperation, RecordView, SpliceOperation } from "../../store/types.ts";
+import { kindOf } from "../../redis_data/codec.ts";
+
+/** Size below which a value is written in full, because the saving would be negligible. */
+const LENGTH_MIN = 2048;
+const CHUNK_LENGTH = 1024;
+/** Maximum trailing padding, as a fraction of the new value's length. */
+const PADDING_MAX = 1 / 8;
+
+/** Returns the length of the common prefix of two strings. */
+function commonLength(a: string, b: string): number {
+  const most = Math.min(a.length, b.length);
+  let length = 0;
+  const isSame = (end: number) => a.slice(length, end) === b.slice(length, end);
+  while (length + CHUNK_LENGTH <= most && isSame(length + CHUNK_LENGTH)) length += CHUNK_LENGTH;
+  while (length < most && a.charCodeAt(length) === b.charCodeAt(length)) length++;
+  return length;
+}
+
+/**
+ * Returns a splice that turns `before` into `after`, or `put` if a splice would not pay off. A
+ * splice cannot shorten a value, so a value that shrinks slightly is padded with spaces, which JSON
+ * allows.
+ */
+export function partialWrite(
+  put: PutOperation,
+  before: RecordView | undefined,
+  after: RecordView,
+  lengthMax: number,
+): PutOperation | SpliceOperation {
+  const { key, contentType, expiry } = put;
+  const isDocument = kindOf(contentType) !== undefined && expiry !== undefined;
+  if (!isDocument || before?.contentType !== contentType || isLong(before.value)) return put;
+  const [old, next] = [plainValue(wholeValue(before.value)), plainValue(wholeValue(after.value))];
+  const padding = old.length - next.length;
+  if (next.length < LENGTH_MIN || padding > next.length * PADDING_MAX) return put;
+  const offset = commonLength(old, next);
+  if (offset < next.length / 2 || old.length > lengthMax) return put;
+  const bytes = bytesFromLatin1(next.slice(offset).padEnd(old.length - offset));
+  return { kind: "splice", key, offset, bytes, contentType, expiry };
+}

@@ -1,0 +1,196 @@
+// Write set of a speculative execution. It coalesces all changes to a key into one store operation.
+// Only the move of a large collection needs ordering: earlier changes to its source key are emitted
+// before the move.
+
+import { concatBytes, latin1FromBytes } from "../../base/bytes.ts";
+import { editsOfDocument, isLong, type Overlay } from "../../store/mod.ts";
+import type {
+  EditOperation,
+  Expiry,
+  Key,
+  MoveOperation,
+  RecordView,
+  TxnOperation,
+} from "../../store/types.ts";
+import { kindOf } from "../../redis_data/codec.ts";
+import { commandValueOf } from "../values.ts";
+import { partialWrite } from "./suffix_writes.ts";
+
+const NO_EXPIRY = { kind: "none" } as const;
+const KEEP_EXPIRY = { kind: "keep" } as const;
+
+/**
+ * Drops the conditions of a touch. Speculative execution has evaluated them, and the reply depends
+ * on that result.
+ */
+function unconditional(operation: TxnOperation): TxnOperation {
+  if (operation.kind !== "touch") return operation;
+  return { kind: "touch", key: operation.key, expiry: operation.expiry };
+}
+
+export interface NetChangesOptions {
+  /** Returns a key's record from before the execution. */
+  before(key: Key): RecordView | undefined;
+  /** Current records, including speculative writes. */
+  readonly overlay: Overlay;
+  /** Returns the edits made to the key's large collection since the last call. */
+  takeEdits(key: Key): Uint8Array;
+  /**
+   * Whether JSON values are known to be stored inline. A splice of a large collection would fail.
+   */
+  readonly maySplice: boolean;
+  readonly valueSizeBytesMax: number;
+  /** JSON size above which a collection becomes a large collection. */
+  readonly documentSizeBytesMax: number;
+}
+
+export class NetChanges {
+  readonly #options: NetChangesOptions;
+  /**
+   * Moves and the writes that they depend on, in order. They are committed before all other
+   * operations.
+   */
+  readonly #first: TxnOperation[] = [];
+  /** Operations on each key since its last move, in order. */
+  readonly #changes = new Map<Key, TxnOperation[]>();
+  /** Records of the source and destination keys immediately after a move. */
+  readonly #moved = new Map<Key, RecordView | undefined>();
+  /**
+   * TTLs that commands have set. They are committed as relative times, because the overlay's
+   * deadlines come from this node's estimate of partition time.
+   */
+  readonly #ttlsMs = new Map<Key, number>();
+
+  constructor(options: NetChangesOptions) {
+    this.#options = options;
+  }
+
+  get keyCount(): number {
+    return this.#changes.size + this.#moved.size;
+  }
+
+  /** Returns whether a command has written the key. */
+  has(key: Key): boolean {
+    return this.#changes.has(key) || this.#moved.has(key);
+  }
+
+  /** Returns the written keys. */
+  keys(): Set<Key> {
+    return new Set([...this.#changes.keys(), ...this.#moved.keys()]);
+  }
+
+  #of(key: Key): TxnOperation[] {
+    let own = this.#changes.get(key);
+    if (own === undefined) this.#changes.set(key, own = []);
+    return own;
+  }
+
+  /** Records that the items of the key's large collection have changed. */
+  noteEdited(key: Key): void {
+    this.#of(key);
+  }
+
+  /** Records an operation. Call it after the operation has been applied to the overlay. */
+  note(operation: TxnOperation & { readonly key: Key }): void {
+    this.#noteTtl(operation);
+    if (operation.kind !== "move") return void this.#of(operation.key).push(operation);
+    const { key, from } = operation;
+    this.#first.push(operation);
+    this.#changes.delete(key);
+    this.#moved.set(from, undefined).set(key, this.#options.overlay.get(key));
+  }
+
+  #noteTtl(operation: TxnOperation & { readonly key: Key }): void {
+    const { key } = operation;
+    let ttlMs: number | undefined;
+    if (operation.kind === "move") {
+      ttlMs = this.#ttlsMs.get(operation.from);
+      this.#ttlsMs.delete(operation.from);
+    } else if (operation.kind !== "delete") {
+      const expiry = "expiry" in operation ? operation.expiry : undefined;
+      if (expiry === undefined ? operation.kind !== "put" : expiry.kind === "keep") return;
+      if (expiry?.kind === "after") ttlMs = expiry.ttlMs;
+    }
+    if (ttlMs === undefined) this.#ttlsMs.delete(key);
+    else this.#ttlsMs.set(key, ttlMs);
+  }
+
+  /** Returns the expiry that gives any key the remaining lifetime of this record. */
+  expiryOf({ key, expiresAtMs }: RecordView): Expiry {
+    const ttlMs = this.#ttlsMs.get(key);
+    if (ttlMs !== undefined) return { kind: "after", ttlMs };
+    return expiresAtMs === undefined ? NO_EXPIRY : { kind: "at", timeMs: expiresAtMs };
+  }
+
+  /** Returns the expiry with which the record's own key is written. */
+  #expiryChange(after: RecordView): Expiry {
+    const expiry = this.expiryOf(after);
+    const isKept = expiry.kind === "at" && expiry.timeMs === this.#before(after.key)?.expiresAtMs;
+    return isKept ? KEEP_EXPIRY : expiry;
+  }
+
+  /**
+   * Emits the pending changes of a move's source key. Call it before the overlay applies the move.
+   */
+  beginMove({ from }: MoveOperation): void {
+    const own = this.#changes.get(from);
+    const operation = own && this.#operationFor(from, own);
+    if (operation !== undefined) this.#first.push(operation);
+    this.#changes.delete(from);
+  }
+
+  /**
+   * Returns the operation that created the key's large collection, if this execution created it.
+   */
+  madeBy(key: Key): EditOperation | undefined {
+    return this.#changes.get(key)?.findLast((operation) => operation.kind === "edit");
+  }
+
+  /** Returns the operations to commit if the read set is unchanged. */
+  operations(): TxnOperation[] {
+    const last = Array.from(this.#changes, ([key, own]) => this.#operationFor(key, own));
+    return [...this.#first, ...last.filter((operation) => operation !== undefined)];
+  }
+
+  #before(key: Key): RecordView | undefined {
+    return this.#moved.has(key) ? this.#moved.get(key) : this.#options.before(key);
+  }
+
+  #operationFor(key: Key, own: readonly TxnOperation[]): TxnOperation | undefined {
+    const { overlay, documentSizeBytesMax, valueSizeBytesMax } = this.#options;
+    const after = overlay.get(key);
+    if (after !== undefined && isLong(after.value)) return this.#changingLong(after, own);
+    const operation = own.length === 1 ? unconditional(own[0]) : this.#replacing(key, after);
+    if (operation?.kind !== "put") return operation;
+    const { contentType, value, expiry = NO_EXPIRY } = operation;
+    if (value instanceof Uint8Array && value.length > documentSizeBytesMax && kindOf(contentType)) {
+      const made = editsOfDocument(contentType, latin1FromBytes(value), true);
+      if (made) return { kind: "edit", key, contentType, isNew: true, edits: made.edits, expiry };
+    }
+    if (!this.#options.maySplice) return operation;
+    return partialWrite(operation, this.#before(key), after!, valueSizeBytesMax);
+  }
+
+  #replacing(key: Key, after: RecordView | undefined): TxnOperation | undefined {
+    if (after === undefined) {
+      return this.#before(key) === undefined ? undefined : { kind: "delete", key };
+    }
+    const { value, contentType } = after;
+    const expiry = this.#expiryChange(after);
+    return { kind: "put", key, value: commandValueOf(value), contentType, expiry };
+  }
+
+  /** Returns the operation that applies the changes to a large collection's items and expiry. */
+  #changingLong(after: RecordView, own: readonly TxnOperation[]): TxnOperation | undefined {
+    const { key, contentType } = after;
+    const edits = this.#options.takeEdits(key);
+    if (edits.length === 0 && own.length === 1) return unconditional(own[0]);
+    const expiry = this.#expiryChange(after);
+    const made = this.madeBy(key);
+    if (made !== undefined) return { ...made, edits: concatBytes([made.edits, edits]), expiry };
+    const isKept = expiry.kind === "keep" ||
+      expiry.kind === "none" && this.#before(key)?.expiresAtMs === undefined;
+    if (edits.length === 0) return isKept ? undefined : { kind: "touch", key, expiry };
+    return { kind: "edit", key, contentType, isNew: false, edits, ...(isKept ? {} : { expiry }) };
+  }
+}

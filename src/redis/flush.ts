@@ -1,0 +1,43 @@
+// Range deletion for FLUSHDB and FLUSHALL: one paged pass over a partition. It is not atomic, so a
+// key that is written behind the scan position survives.
+
+import type { PartitionId } from "../base/ids.ts";
+import { TXN_OPERATIONS_MAX_FORMAT_1 } from "../base/limits.ts";
+import type { RequestOutcome } from "../node/request_outcome.ts";
+import type { Failure, NodeService, RequestOptions } from "../node/service.ts";
+import { pageAfter, type PageQuery } from "../store/mod.ts";
+import type { KeyRange } from "../redis_data/databases.ts";
+
+const PAGE: Omit<PageQuery, "start" | "end"> = {
+  reverse: false,
+  want: "keys",
+  limit: TXN_OPERATIONS_MAX_FORMAT_1,
+  sizeBytesMax: 1024 * 1024,
+};
+
+/** Deletes the keys in `ranges` and records each step in `outcome`. Returns the failure that stopped it. */
+export async function clearPartition(
+  service: NodeService,
+  partition: PartitionId,
+  ranges: readonly KeyRange[],
+  options: RequestOptions,
+  outcome: RequestOutcome,
+): Promise<Failure | undefined> {
+  const queries: PageQuery[] = ranges.map((range) => ({ ...PAGE, ...range }));
+  for (let query = queries.shift(); query !== undefined;) {
+    const page = await service.scanPage(partition, query, undefined, options);
+    if (!page.ok) return page;
+    if (page.records.length > 0) {
+      const then = page.records.map(({ key }) => ({ kind: "delete", key }) as const);
+      const command = { kind: "txn", compares: [], then, else: [] } as const;
+      const answer = await service.write(command, undefined, options);
+      if (!answer.ok) {
+        outcome.recordFailure(answer);
+        return answer;
+      }
+      outcome.recordEffect();
+    }
+    query = page.resume === undefined ? queries.shift() : pageAfter(query, page.resume);
+  }
+  return undefined;
+}

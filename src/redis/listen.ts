@@ -1,0 +1,50 @@
+// Starts the Redis server on its standalone and cluster-mode ports. A port that cannot be bound is
+// logged, and the node keeps running without it.
+
+import type { Address } from "../platform/ports.ts";
+import { type DoorOptions, RedisServer } from "./server.ts";
+
+export interface Ports {
+  readonly plain: Address;
+  readonly strict: Address;
+  /** Address of the cluster-mode port that is advertised to clients. */
+  readonly advertise: Address;
+  /**
+   * Address of the standalone port that is advertised to Sentinel clients. Defaults to the bound
+   * address.
+   */
+  readonly advertisePlain?: Address;
+}
+
+export interface OpenDoor {
+  /** Bound address of the standalone port. */
+  readonly address: Address;
+  /** Address to which cluster-aware clients are redirected for the keys that this node leads. */
+  readonly announced: Address;
+  /** Replies to the requests already received, then closes all connections. */
+  stop(graceMs: number): Promise<void>;
+}
+
+/** Starts the server. Returns undefined if the standalone port cannot be bound. */
+export async function openDoor(options: DoorOptions, ports: Ports): Promise<OpenDoor | undefined> {
+  const server = new RedisServer(options);
+  const bind = async (address: Address, isStrict: boolean): Promise<Address | undefined> => {
+    try {
+      return await server.listen(address, isStrict);
+    } catch (cause) {
+      options.log.log("warn", "cannot open Redis port", {
+        event: "redis.listen_failed",
+        address,
+        reason: cause instanceof Error ? cause.message : String(cause),
+      });
+      return undefined;
+    }
+  };
+  const address = await bind(ports.plain, false);
+  if (address === undefined) return undefined;
+  server.context.advertisedAddress = ports.advertisePlain ?? address;
+  const strict = await bind(ports.strict, true);
+  // Without a cluster-mode port, advertise the standalone port, which serves every key.
+  const announced = strict === undefined ? address : ports.advertise;
+  return { address, announced, stop: (graceMs) => server.stop(graceMs) };
+}

@@ -1,0 +1,102 @@
+// Change feed of all keys in the cluster, for keyspace notifications and client tracking. It tails
+// the watch history with one reader per partition, shared by all listeners on this node.
+
+import type { PartitionId } from "../../base/ids.ts";
+import type { NodeService } from "../../node/service.ts";
+import type { WatchEvent } from "../../store/types.ts";
+import { Follower, type FollowerOptions } from "./history_tailer.ts";
+
+const ALL_KEYS = { kind: "prefix", prefix: "" } as const;
+
+export interface ChangesOptions extends FollowerOptions {
+  readonly service: Pick<NodeService, "dataPartitions" | "readMany" | "events">;
+}
+
+/**
+ * Once {@linkcode Changes.follow} has resolved, a listener receives every change, or a call to
+ * `missed`.
+ */
+export interface ChangeListener {
+  changed(event: WatchEvent): void;
+  /** Reports that changes were lost because the bounded history no longer contains them. */
+  missed(): void;
+}
+
+/** The listeners of one partition, and a history reader that runs while there are any. */
+class Feed {
+  readonly #partition: PartitionId;
+  readonly #options: ChangesOptions;
+  readonly #listeners = new Set<ChangeListener>();
+  #reader: { readonly begun: PromiseWithResolvers<void>; readonly follower: Follower } | undefined;
+
+  constructor(partition: PartitionId, options: ChangesOptions) {
+    this.#partition = partition;
+    this.#options = options;
+  }
+
+  add(listener: ChangeListener): Promise<void> {
+    this.#listeners.add(listener);
+    this.#reader ??= this.#begin();
+    return this.#reader.begun.promise;
+  }
+
+  remove(listener: ChangeListener): void {
+    this.#listeners.delete(listener);
+    if (this.#listeners.size > 0) return;
+    this.#reader?.follower.end();
+    this.#reader?.begun.resolve();
+    this.#reader = undefined;
+  }
+
+  #begin() {
+    const begun = Promise.withResolvers<void>();
+    let hasBegun = false;
+    const follower = new Follower(this.#options, {
+      partition: this.#partition,
+      filter: ALL_KEYS,
+      keys: [],
+      began: () => {
+        // A second call means that the reader restarted after a gap in the history.
+        if (hasBegun) { for (const listener of this.#listeners) listener.missed(); }
+        hasBegun = true;
+        begun.resolve();
+      },
+      changed: (events) => {
+        for (const event of events) {
+          for (const listener of this.#listeners) listener.changed(event);
+        }
+      },
+    });
+    return { begun, follower };
+  }
+}
+
+export class Changes {
+  readonly #options: ChangesOptions;
+  readonly #feeds = new Map<PartitionId, Feed>();
+
+  constructor(options: ChangesOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Subscribes a listener to all keys until `forget` is called. Waits for unreachable partitions.
+   */
+  async follow(listener: ChangeListener): Promise<void> {
+    const partitions = this.#options.service.dataPartitions();
+    await Promise.all(partitions.map((partition) => this.#feedOf(partition).add(listener)));
+  }
+
+  forget(listener: ChangeListener): void {
+    for (const feed of this.#feeds.values()) feed.remove(listener);
+  }
+
+  #feedOf(partition: PartitionId): Feed {
+    let feed = this.#feeds.get(partition);
+    if (feed === undefined) {
+      feed = new Feed(partition, this.#options);
+      this.#feeds.set(partition, feed);
+    }
+    return feed;
+  }
+}

@@ -1,0 +1,51 @@
+// Maps the store's `not-a-number` error to WRONGTYPE when the key holds a collection, as Redis
+// clients expect.
+
+import type { PartitionId } from "../base/ids.ts";
+import type { RecordView, TxnOperation, TxnOperationResult } from "../store/types.ts";
+import { recordOf } from "./commands/read_helpers.ts";
+import type { KeyspaceAnswer } from "./execution/keyspace_results.ts";
+import type { Keyspace } from "./execution/keyspace.ts";
+import { kindOf } from "../redis_data/codec.ts";
+
+const WRONG_TYPE: TxnOperationResult = { kind: "failed", error: "wrong-type" };
+
+function isNoNumber(result: TxnOperationResult): boolean {
+  return result.kind === "failed" && result.error === "not-a-number";
+}
+
+/** Corrects the result of an operation, given the record of its key. */
+export function withType(
+  result: TxnOperationResult,
+  record: RecordView | undefined,
+): TxnOperationResult {
+  const isStructure = record !== undefined && kindOf(record.contentType) !== undefined;
+  return isStructure && isNoNumber(result) ? WRONG_TYPE : result;
+}
+
+/**
+ * Corrects all results of a submission. It re-reads the keys of the operations that failed with
+ * `not-a-number`.
+ */
+export async function withTypes(
+  keyspace: Keyspace,
+  partition: PartitionId,
+  operations: readonly TxnOperation[],
+  outcome: KeyspaceAnswer,
+): Promise<KeyspaceAnswer> {
+  if (!outcome.ok || !outcome.results.some(isNoNumber)) return outcome;
+  const looks = operations.flatMap((operation, i) =>
+    isNoNumber(outcome.results[i]) && "key" in operation
+      ? [{ kind: "get", key: operation.key } as const]
+      : []
+  );
+  const look = await keyspace.submit(partition, looks);
+  if (!look.ok) return outcome;
+  const records = look.results.map(recordOf);
+  return {
+    ...outcome,
+    results: outcome.results.map((result) =>
+      isNoNumber(result) ? withType(result, records.shift()) : result
+    ),
+  };
+}

@@ -1,0 +1,370 @@
+// Large hashes, lists, sets and sorted sets, whose items are stored in B+ trees outside the record
+// (`store/collections/layouts.ts`). They offer commands the same interface as the inline forms, and access
+// an item in logarithmic time.
+
+import { latin1FromRange } from "../base/bytes.ts";
+import { REDIS_ITEMS_CHANGED_MAX, REDIS_ITEMS_READ_MAX } from "../base/limits.ts";
+import { compareBytes, Item, type ItemList, LongDraft, NewItem, scoreAt } from "../store/mod.ts";
+import { CommandError } from "./command_error.ts";
+import type { Scored } from "./sorted_set.ts";
+import { Cost, spend, spendBytes } from "./budget.ts";
+
+const made = new NewItem();
+const seen = new Item();
+
+/** A working copy of a large collection that charges its edits to the request's budget. */
+export class MeteredDraft extends LongDraft {
+  override splice(number: number, place: number, removed: number, item?: ItemBytes): void {
+    spend(item === undefined ? Cost.edit : editCost(item));
+    super.splice(number, place, removed, item);
+  }
+
+  override append(number: number, count: number, items: Iterable<ItemBytes>): void {
+    const charged = Iterator.from(items).map((item) => {
+      spend(editCost(item) - Cost.edit / 2); // Appending moves no other item.
+      return item;
+    });
+    super.append(number, count, charged);
+  }
+}
+
+type ItemBytes = Pick<Item, "bytes" | "at" | "end">;
+
+function editCost({ at, end }: ItemBytes): number {
+  return Cost.edit + (end - at) * Cost.scannedByte;
+}
+
+/** Returns the index of the key in `item`, like `ItemList.find`, and charges the search. */
+export function findKey(list: ItemList, { bytes, keyAt, end }: NewItem): number {
+  spend(Cost.search + (end - keyAt) * Cost.scannedByte);
+  return list.find(bytes, keyAt, end);
+}
+
+function copyText(bytes: Uint8Array, start: number, end: number): string {
+  spend(Cost.readMember);
+  spendBytes(end - start);
+  return latin1FromRange(bytes, start, end);
+}
+
+export function keyIn({ bytes, keyAt, valueAt }: Item): string {
+  return copyText(bytes, keyAt, valueAt);
+}
+
+export function valueIn({ bytes, valueAt, end }: Item): string {
+  return copyText(bytes, valueAt, end);
+}
+
+/**
+ * Throws `CommandError` if one command may not read this many members (invariant:
+ * bounded-collection-access).
+ */
+export function checkCount(count: number): void {
+  if (count <= REDIS_ITEMS_READ_MAX) return;
+  throw new CommandError(
+    `ERR a command may read at most ${REDIS_ITEMS_READ_MAX} members of a large collection at a time`,
+  );
+}
+
+/** Decodes the items in [from, to). Throws `CommandError` if there are too many. */
+export function readItems<T>(
+  list: ItemList,
+  from: number,
+  to: number,
+  valueOf: (item: Item) => T,
+): T[] {
+  const count = Math.min(to, list.size) - from;
+  if (count <= 0) return [];
+  checkCount(count);
+  const found: T[] = [];
+  list.walk(from, (item) => {
+    found.push(valueOf(item));
+    return found.length < count;
+  });
+  return found;
+}
+
+/** Base class of large collections, which are modified through a working copy. */
+abstract class LongCollection {
+  readonly draft: LongDraft;
+
+  constructor(draft: LongDraft) {
+    this.draft = draft;
+  }
+
+  get size(): number {
+    return this.draft.list(0).size;
+  }
+
+  /**
+   * Returns the index at which a key is or would be. The list's `found` is set if it is present.
+   */
+  protected placeOf(list: ItemList, key: string): number {
+    return findKey(list, made.begin(key.length).text(key));
+  }
+
+  /** Number of the item list that is keyed by member or field. */
+  protected readonly byKey: number = 0;
+
+  /** Returns the index of the first item whose key is greater than `key`. */
+  placeAfter(key: string): number {
+    const list = this.draft.list(this.byKey);
+    const place = this.placeOf(list, key);
+    return list.found ? place + 1 : place;
+  }
+
+  protected removeKey(number: number, key: string): boolean {
+    const list = this.draft.list(number);
+    const place = this.placeOf(list, key);
+    if (!list.found) return false;
+    this.draft.splice(number, place, 1);
+    return true;
+  }
+}
+
+export class LongHash extends LongCollection implements Iterable<[string, string]> {
+  get(field: string): string | undefined {
+    const list = this.draft.list(0);
+    const place = this.placeOf(list, field);
+    return list.found ? valueIn(list.at(place, seen)) : undefined;
+  }
+
+  has(field: string): boolean {
+    const list = this.draft.list(0);
+    this.placeOf(list, field);
+    return list.found;
+  }
+
+  set(field: string, value: string): void {
+    const list = this.draft.list(0);
+    const place = this.placeOf(list, field);
+    const removed = list.found ? 1 : 0;
+    this.draft.splice(0, place, removed, made.begin(field.length).text(field).text(value));
+  }
+
+  delete(field: string): boolean {
+    return this.removeKey(0, field);
+  }
+
+  /** Returns the fields and values at indexes [from, to), in bytewise field order. */
+  slice(from: number, to: number): [string, string][] {
+    return readItems(this.draft.list(0), from, to, (item) => [keyIn(item), valueIn(item)]);
+  }
+
+  keys(): string[] {
+    return readItems(this.draft.list(0), 0, this.size, keyIn);
+  }
+
+  values(): string[] {
+    return readItems(this.draft.list(0), 0, this.size, valueIn);
+  }
+
+  [Symbol.iterator](): ArrayIterator<[string, string]> {
+    return this.slice(0, this.size)[Symbol.iterator]();
+  }
+}
+
+export class LongSet extends LongCollection implements Iterable<string> {
+  has(member: string): boolean {
+    const list = this.draft.list(0);
+    this.placeOf(list, member);
+    return list.found;
+  }
+
+  add(member: string): void {
+    const list = this.draft.list(0);
+    const place = this.placeOf(list, member);
+    if (!list.found) this.draft.splice(0, place, 0, made.begin(member.length).text(member));
+  }
+
+  delete(member: string): boolean {
+    return this.removeKey(0, member);
+  }
+
+  /** Returns the members at indexes [from, to), in bytewise order. */
+  slice(from: number, to: number): string[] {
+    return readItems(this.draft.list(0), from, to, keyIn);
+  }
+
+  [Symbol.iterator](): ArrayIterator<string> {
+    return this.slice(0, this.size)[Symbol.iterator]();
+  }
+}
+
+/** A large list, with the subset of the array interface that list commands use. */
+export class LongList extends LongCollection implements Iterable<string> {
+  get length(): number {
+    return this.size;
+  }
+
+  at(place: number): string | undefined {
+    const list = this.draft.list(0);
+    const from = place < 0 ? list.size + place : place;
+    return from >= 0 && from < list.size ? valueIn(list.at(from, seen)) : undefined;
+  }
+
+  /** Returns the elements in [from, to). Negative indexes are not supported. */
+  slice(from = 0, to = this.size): string[] {
+    return readItems(this.draft.list(0), from, to, valueIn);
+  }
+
+  /** Works like `Array.prototype.splice`. `removed` may be `Infinity`. */
+  splice(from: number, removed: number, ...added: readonly string[]): string[] {
+    const taken = this.slice(from, from + removed);
+    this.remove(from, taken.length);
+    const items = added.map((text) => () => made.begin(0).text(text));
+    if (from === this.size && added.length > 0) {
+      this.draft.append(0, added.length, items.values().map((make) => make()));
+    } else items.forEach((make, i) => this.draft.splice(0, from + i, 0, make()));
+    return taken;
+  }
+
+  /**
+   * Returns the ascending indexes of `text` in the non-empty range [from, to). Elements are
+   * compared in place, without copying.
+   */
+  search(text: string, from: number, to: number): number[] {
+    const list = this.draft.list(0);
+    spend(text.length * Cost.copiedByte);
+    const { bytes, keyAt, end } = made.begin(0).text(text);
+    const found: number[] = [];
+    list.walk(from, (item, place) => {
+      const isSameLength = item.end - item.valueAt === text.length;
+      spend(Cost.element + (isSameLength ? text.length * Cost.copiedByte : 0));
+      if (
+        isSameLength && compareBytes(item.bytes, item.valueAt, item.end, bytes, keyAt, end) === 0
+      ) {
+        found.push(place);
+      }
+      return place + 1 < to;
+    });
+    return found;
+  }
+
+  /** Removes any number of elements without reading them. */
+  remove(from: number, count: number): void {
+    if (count > 0) this.draft.splice(0, from, count);
+  }
+
+  [Symbol.iterator](): ArrayIterator<string> {
+    return this.slice()[Symbol.iterator]();
+  }
+}
+
+function scoredIn({ bytes, keyAt, valueAt }: Item): Scored {
+  return { score: scoreAt(bytes, keyAt), member: copyText(bytes, keyAt + 8, valueAt) };
+}
+
+/**
+ * A large sorted set. List 0 orders the members by score, and list 1 indexes them by name. A bulk
+ * removal deletes them only from list 0. The orphaned entries in list 1 are ignored, and
+ * `sorted_set_gc.ts` deletes them incrementally (invariant: sorted-set-indexes).
+ */
+export class LongSortedSet extends LongCollection {
+  protected override readonly byKey = 1;
+
+  /** Whether list 1 has orphaned entries. */
+  get hasLeftovers(): boolean {
+    return this.draft.list(1).size > this.size;
+  }
+
+  /** Returns whether an entry of list 1 is orphaned. */
+  #isLeftover({ member, score }: Scored): boolean {
+    if (!this.hasLeftovers) return false;
+    this.#placeOf(member, score);
+    return !this.draft.list(0).found;
+  }
+
+  score(member: string): number | undefined {
+    const scores = this.draft.list(1);
+    const place = this.placeOf(scores, member);
+    return scores.found ? this.#scoreAt(place, member) : undefined;
+  }
+
+  /**
+   * Returns the score in the entry at an index of list 1, or undefined if the entry is orphaned.
+   */
+  #scoreAt(place: number, member: string): number | undefined {
+    const { bytes, valueAt } = this.draft.list(1).at(place, seen);
+    const score = scoreAt(bytes, valueAt);
+    return this.#isLeftover({ member, score }) ? undefined : score;
+  }
+
+  rank(member: string): number | undefined {
+    const score = this.score(member);
+    return score === undefined ? undefined : this.#placeOf(member, score);
+  }
+
+  #placeOf(member: string, score: number): number {
+    return findKey(this.draft.list(0), made.begin(8 + member.length).score(score).text(member));
+  }
+
+  countBefore(order: (one: Scored) => number): number {
+    const list = this.draft.list(0);
+    let low = 0;
+    let high = list.size;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (order(scoredIn(list.at(middle, seen))) < 0) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** Returns the members with ranks [from, to). */
+  slice(from: number, to: number): Scored[] {
+    return readItems(this.draft.list(0), from, to, scoredIn);
+  }
+
+  set(member: string, score: number): void {
+    const scores = this.draft.list(1);
+    const at = this.placeOf(scores, member);
+    const removed = scores.found ? 1 : 0;
+    const before = removed === 0 ? undefined : this.#scoreAt(at, member);
+    if (before === score) return;
+    if (before !== undefined) this.draft.splice(0, this.#placeOf(member, before), 1);
+    const place = this.#placeOf(member, score);
+    this.draft.splice(0, place, 0, made.begin(8 + member.length).score(score).text(member));
+    this.draft.splice(1, at, removed, made.begin(member.length).text(member).score(score));
+  }
+
+  delete(member: string): boolean {
+    const rank = this.rank(member);
+    if (rank === undefined) return false;
+    this.deleteRanks(rank, rank + 1);
+    return true;
+  }
+
+  /** Removes the members of ranks [from, to). */
+  deleteRanks(from: number, to: number): void {
+    const removed = to - from > REDIS_ITEMS_CHANGED_MAX ? [] : this.slice(from, to);
+    if (to > from) this.draft.splice(0, from, to - from);
+    for (const { member } of removed) this.removeKey(1, member);
+  }
+
+  /**
+   * Examines `count` entries of list 1, after `after` or from the start, and removes the orphaned
+   * ones. Returns the last member examined, or undefined at the end of the list.
+   */
+  tidy(after: string | undefined, count: number): string | undefined {
+    let place = after === undefined ? 0 : this.placeAfter(after);
+    const items = this.byMember(place, place + count);
+    for (const item of items) {
+      if (this.#isLeftover(item)) this.draft.splice(1, place, 1);
+      else place++;
+    }
+    return items.length === count ? items[count - 1].member : undefined;
+  }
+
+  /** Returns entries of list 1 in bytewise member order, which score changes do not affect. */
+  byMember(from: number, to: number): Scored[] {
+    return readItems(this.draft.list(1), from, to, (item) => ({
+      member: keyIn(item),
+      score: scoreAt(item.bytes, item.valueAt),
+    }));
+  }
+
+  /** Removes the orphaned entries from a page of list 1. */
+  membersOf(items: readonly Scored[]): readonly Scored[] {
+    return this.hasLeftovers ? items.filter((item) => !this.#isLeftover(item)) : items;
+  }
+}

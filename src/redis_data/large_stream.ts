@@ -1,0 +1,276 @@
+// Large streams, whose entries and pending entries are stored in B+ trees outside the record
+// (`store/collections/stream_layout.ts`). They offer commands the same interface as inline streams. Only
+// the metadata of the stream, its groups and their consumers is loaded in full.
+
+import {
+  bytesOfId,
+  bytesOfNumber,
+  Item,
+  type LongDraft,
+  NewItem,
+  sizedText,
+  StreamItemReader,
+} from "../store/mod.ts";
+import { findKey, keyIn, readItems, valueIn } from "./large_collections.ts";
+import { type Entry, Stream } from "./stream.ts";
+import { ConsumerGroup, type Pending, type PendingItems } from "./stream_group.ts";
+import type { ItemsById, StreamId } from "./stream_id.ts";
+import { Cost, spend } from "./budget.ts";
+
+const [ENTRIES, FACTS, PENDING, BY_CONSUMER] = [0, 1, 2, 3];
+/** Key suffix that sorts after every encoded ID and every encoded consumer name. */
+const BEYOND_IDS = "\xff".repeat(17);
+/** Offset of the consumer name in a pending item's value, after two 8-byte numbers. */
+const CONSUMER_OFFSET = 16;
+const made = new NewItem();
+const seen = new Item();
+
+function find(draft: LongDraft, list: number, key: string): number {
+  return findKey(draft.list(list), made.begin(key.length).text(key));
+}
+
+/** Sets a key's value, or deletes the key if `value` is undefined. */
+function put(draft: LongDraft, list: number, key: string, value: string | undefined): void {
+  const place = find(draft, list, key);
+  const removed = draft.list(list).found ? 1 : 0;
+  const item = value === undefined ? undefined : made.begin(key.length).text(key).text(value);
+  if (removed > 0 || item !== undefined) draft.splice(list, place, removed, item);
+}
+
+function encodeId(id: StreamId): string {
+  spend(Cost.search);
+  return bytesOfId(id);
+}
+
+function idIn(bytes: string): StreamId {
+  return new StreamItemReader(bytes).id() as StreamId;
+}
+
+class LongEntries implements ItemsById<Entry> {
+  readonly #draft: LongDraft;
+
+  constructor(draft: LongDraft) {
+    this.#draft = draft;
+  }
+
+  get length(): number {
+    return this.#draft.list(ENTRIES).size;
+  }
+
+  #entryIn(item: Item): Entry {
+    const texts = new StreamItemReader(valueIn(item));
+    const [fields, values]: [string[], string[]] = [[], []];
+    spend(Cost.search); // Formatting the id.
+    while (texts.hasMore) {
+      spend(Cost.readMember);
+      fields.push(texts.text());
+      values.push(texts.text());
+    }
+    return { id: idIn(keyIn(item)), fields, values };
+  }
+
+  at(place: number): Entry | undefined {
+    const from = place < 0 ? this.length + place : place;
+    if (from < 0 || from >= this.length) return undefined;
+    return this.#entryIn(this.#draft.list(ENTRIES).at(from, seen));
+  }
+
+  slice(from = 0, to = this.length): Entry[] {
+    return readItems(this.#draft.list(ENTRIES), from, to, (item) => this.#entryIn(item));
+  }
+
+  /** Removes `count` entries at `from`. Added entries are always appended. */
+  splice(from: number, count: number, ...added: readonly Entry[]): void {
+    if (count > 0) this.#draft.splice(ENTRIES, from, count);
+    for (const { id, fields, values } of added) {
+      const key = encodeId(id);
+      const value = fields.map((field, i) => sizedText(field) + sizedText(values[i])).join("");
+      this.#draft.append(ENTRIES, 1, [made.begin(key.length).text(key).text(value)]);
+    }
+  }
+
+  countBefore(id: StreamId): number {
+    return find(this.#draft, ENTRIES, encodeId(id));
+  }
+}
+
+/** The pending entries of one group, in ID order. */
+class LongPending implements PendingItems {
+  readonly #draft: LongDraft;
+  readonly #group: string;
+
+  /** `group` is the encoded key prefix of the group. */
+  constructor(draft: LongDraft, group: string) {
+    this.#draft = draft;
+    this.#group = group;
+  }
+
+  /** Returns the index range of the items whose keys start with `prefix`. */
+  #range(list: number, prefix: string): [from: number, to: number] {
+    return [
+      find(this.#draft, list, prefix),
+      find(this.#draft, list, prefix + BEYOND_IDS),
+    ];
+  }
+
+  get #from(): number {
+    return find(this.#draft, PENDING, this.#group);
+  }
+
+  get length(): number {
+    const [from, to] = this.#range(PENDING, this.#group);
+    return to - from;
+  }
+
+  #pendingIn(item: Item): Pending {
+    spend(Cost.search); // Formatting the id.
+    const held = new StreamItemReader(valueIn(item));
+    const [deliveredMs, deliveries] = [held.number(), held.number()];
+    const id = idIn(keyIn(item).slice(this.#group.length));
+    return { id, consumer: held.rest(), deliveredMs, deliveries };
+  }
+
+  at(place: number): Pending | undefined {
+    const { length } = this;
+    const from = place < 0 ? length + place : place;
+    if (from < 0 || from >= length) return undefined;
+    return this.#pendingIn(this.#draft.list(PENDING).at(this.#from + from, seen));
+  }
+
+  slice(from = 0, to = Infinity): Pending[] {
+    const start = this.#from;
+    const end = Math.min(to, this.length);
+    const list = this.#draft.list(PENDING);
+    return readItems(list, start + from, start + end, (item) => this.#pendingIn(item));
+  }
+
+  splice(from: number, count: number, ...added: readonly Pending[]): void {
+    for (const { id } of count === 0 ? [] : this.slice(from, from + count)) this.release(id);
+    for (const pending of added) this.put(pending);
+  }
+
+  /** Returns the index of an ID in the pending list, and its consumer if the ID is present. */
+  #locate(idBytes: string): { place: number; owner: string | undefined } {
+    const list = this.#draft.list(PENDING);
+    const place = find(this.#draft, PENDING, this.#group + idBytes);
+    if (!list.found) return { place, owner: undefined };
+    return { place, owner: valueIn(list.at(place, seen)).slice(CONSUMER_OFFSET) };
+  }
+
+  #index(consumer: string, idBytes: string, value: "" | undefined): void {
+    put(this.#draft, BY_CONSUMER, this.#group + sizedText(consumer) + idBytes, value);
+  }
+
+  put({ id, consumer, deliveredMs, deliveries }: Pending): void {
+    const idBytes = encodeId(id);
+    const { place, owner } = this.#locate(idBytes);
+    const item = made.begin(this.#group.length + idBytes.length).text(this.#group).text(idBytes)
+      .text(bytesOfNumber(deliveredMs)).text(bytesOfNumber(deliveries)).text(consumer);
+    this.#draft.splice(PENDING, place, owner === undefined ? 0 : 1, item);
+    if (owner === consumer) return;
+    if (owner !== undefined) this.#index(owner, idBytes, undefined);
+    this.#index(consumer, idBytes, "");
+  }
+
+  release(id: StreamId): boolean {
+    const idBytes = encodeId(id);
+    const { place, owner } = this.#locate(idBytes);
+    if (owner === undefined) return false;
+    this.#draft.splice(PENDING, place, 1);
+    this.#index(owner, idBytes, undefined);
+    return true;
+  }
+
+  countBefore(id: StreamId): number {
+    return find(this.#draft, PENDING, this.#group + encodeId(id)) - this.#from;
+  }
+
+  countOf(consumer: string): number {
+    const [from, to] = this.#range(BY_CONSUMER, this.#group + sizedText(consumer));
+    return to - from;
+  }
+
+  of(consumer: string, after: StreamId | undefined, countMax: number): Pending[] {
+    const prefix = this.#group + sizedText(consumer);
+    const [first, end] = this.#range(BY_CONSUMER, prefix);
+    let from = first;
+    if (after !== undefined) {
+      from = find(this.#draft, BY_CONSUMER, prefix + bytesOfId(after));
+      if (this.#draft.list(BY_CONSUMER).found) from++;
+    }
+    const list = this.#draft.list(BY_CONSUMER);
+    return readItems(list, from, Math.min(end, from + countMax), keyIn).map((key) => {
+      const place = find(this.#draft, PENDING, this.#group + key.slice(prefix.length));
+      return this.#pendingIn(this.#draft.list(PENDING).at(place, seen));
+    });
+  }
+}
+
+export class LongStream extends Stream {
+  readonly draft: LongDraft;
+  /** Contents of the metadata list as of the last `flush`. */
+  readonly #facts = new Map<string, string>();
+
+  constructor(draft: LongDraft) {
+    super(new LongEntries(draft));
+    this.draft = draft;
+    const list = draft.list(FACTS);
+    for (
+      const [key, value] of readItems(list, 0, list.size, (item) => [keyIn(item), valueIn(item)])
+    ) {
+      spend(Cost.key); // Parsing the item here, and comparing it in `flush`.
+      this.#facts.set(key, value);
+      const place = new StreamItemReader(key);
+      const held = new StreamItemReader(value);
+      if (!place.hasMore) {
+        this.last = held.id() as StreamId;
+        this.deleted = held.id() as StreamId;
+        this.added = held.number();
+        continue;
+      }
+      const name = place.text();
+      if (place.hasMore) {
+        this.groups.get(name)!.seenMs.set(place.rest().slice(1), held.number());
+        continue;
+      }
+      const last = held.id() as StreamId;
+      const read = held.number();
+      const pending = new LongPending(draft, sizedText(name));
+      this.groups.set(name, new ConsumerGroup(last, read < 0 ? undefined : read, pending));
+    }
+  }
+
+  override pendingFor(group: string): PendingItems {
+    return new LongPending(this.draft, sizedText(group));
+  }
+
+  override removeGroup(name: string): boolean {
+    for (const list of [PENDING, BY_CONSUMER]) {
+      const group = sizedText(name);
+      const from = find(this.draft, list, group);
+      const count = find(this.draft, list, group + BEYOND_IDS) - from;
+      if (count > 0) this.draft.splice(list, from, count);
+    }
+    return super.removeGroup(name);
+  }
+
+  /** Writes the changed metadata to the working copy. */
+  flush(): void {
+    const now = new Map([[
+      "",
+      bytesOfId(this.last) + bytesOfId(this.deleted) + bytesOfNumber(this.added),
+    ]]);
+    for (const [name, { last, read, seenMs }] of this.groups) {
+      const group = sizedText(name);
+      now.set(group, bytesOfId(last) + bytesOfNumber(read ?? -1));
+      for (const [consumer, ms] of seenMs) now.set(`${group}\0${consumer}`, bytesOfNumber(ms));
+    }
+    for (const key of new Set([...this.#facts.keys(), ...now.keys()])) {
+      const value = now.get(key);
+      if (value === this.#facts.get(key)) continue;
+      put(this.draft, FACTS, key, value);
+      if (value === undefined) this.#facts.delete(key);
+      else this.#facts.set(key, value);
+    }
+  }
+}

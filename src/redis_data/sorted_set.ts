@@ -1,0 +1,102 @@
+// Inline sorted set: an array ordered by score and then bytewise by member, with a map from member
+// to score.
+
+import { Cost, spend } from "./budget.ts";
+
+export interface Scored {
+  readonly member: string;
+  readonly score: number;
+}
+
+/** Comparator for binary search: negative if `a` precedes the target. */
+type Order = (a: Scored) => number;
+
+function compare(a: Scored, b: Scored): number {
+  spend(Cost.element);
+  if (a.score !== b.score) return a.score - b.score;
+  spend(Math.min(a.member.length, b.member.length) * Cost.copiedByte);
+  return a.member < b.member ? -1 : a.member > b.member ? 1 : 0;
+}
+
+export class SortedSet {
+  readonly #scores: Map<string, number>;
+  /** Members in ascending order. */
+  readonly #ranked: Scored[];
+
+  /** `members` must be distinct, and may be in any order. */
+  constructor(members: Iterable<Scored> = []) {
+    const ranked = [...members];
+    spend(ranked.length * Cost.hashedMember);
+    this.#ranked = ranked;
+    for (let i = 1; i < ranked.length; i++) {
+      if (compare(ranked[i - 1], ranked[i]) < 0) continue;
+      ranked.sort(compare);
+      break;
+    }
+    this.#scores = new Map(ranked.map(({ member, score }) => [member, score]));
+  }
+
+  get size(): number {
+    return this.#scores.size;
+  }
+
+  /** Members in ascending order. */
+  get ranked(): readonly Scored[] {
+    return this.#ranked;
+  }
+
+  /** Returns the members with ranks [from, to). */
+  slice(from: number, to: number): Scored[] {
+    return this.#ranked.slice(from, to);
+  }
+
+  score(member: string): number | undefined {
+    return this.#scores.get(member);
+  }
+
+  /** Returns a member's zero-based rank, or undefined if it is absent. */
+  rank(member: string): number | undefined {
+    const score = this.#scores.get(member);
+    return score === undefined
+      ? undefined
+      : this.countBefore((one) => compare(one, { member, score }));
+  }
+
+  /** Returns the number of members for which `order` is negative, by binary search. */
+  countBefore(order: Order): number {
+    let low = 0;
+    let high = this.#ranked.length;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (order(this.#ranked[middle]) < 0) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  set(member: string, score: number): void {
+    const before = this.#scores.get(member);
+    if (before === score) return;
+    if (before !== undefined) this.delete(member);
+    const one = { member, score };
+    const rank = this.countBefore((other) => compare(other, one));
+    spend((this.size - rank) * Cost.copiedByte);
+    this.#ranked.splice(rank, 0, one);
+    this.#scores.set(member, score);
+  }
+
+  /** Removes a member. Returns false if it was absent. */
+  delete(member: string): boolean {
+    const rank = this.rank(member);
+    if (rank === undefined) return false;
+    this.deleteRanks(rank, rank + 1);
+    return true;
+  }
+
+  /** Removes the members of ranks [from, to). */
+  deleteRanks(from: number, to: number): void {
+    spend((this.size - from) * Cost.copiedByte);
+    const removed = this.#ranked.splice(from, Math.max(0, to - from));
+    for (const { member } of removed) this.#scores.delete(member);
+  }
+}

@@ -1,0 +1,102 @@
+// Consumer group of a stream. Each entry is delivered to one consumer of the group, and stays in
+// the pending entries list until it is acknowledged.
+
+import { compareIds, countBefore, type ItemsById, placeOf, type StreamId } from "./stream_id.ts";
+import { Cost, spend } from "./budget.ts";
+
+/** A delivered but unacknowledged entry. The entry itself may have been deleted since. */
+export interface Pending {
+  readonly id: StreamId;
+  readonly consumer: string;
+  /** Partition time of the latest delivery. */
+  readonly deliveredMs: number;
+  readonly deliveries: number;
+}
+
+export interface PendingItems extends ItemsById<Pending> {
+  /**
+   * Returns one consumer's pending entries after an ID. Implemented where an index avoids a full
+   * scan.
+   */
+  of?(consumer: string, after: StreamId | undefined, countMax: number): Pending[];
+  countOf?(consumer: string): number;
+  /**
+   * Works like `put` of {@linkcode ConsumerGroup}. Implemented where access by ID is faster than by
+   * index.
+   */
+  put?(pending: Pending): void;
+  release?(id: StreamId): boolean;
+}
+
+export class ConsumerGroup {
+  /** Last delivered ID. */
+  last: StreamId;
+  /** Number of entries ever added up to `last`; undefined if unknown. */
+  read: number | undefined;
+  /** Partition time of each consumer's last activity, by name. */
+  readonly seenMs: Map<string, number>;
+  /** Pending entries in ID order. Invariant: each belongs to a consumer in `seenMs`. */
+  readonly pending: PendingItems;
+
+  constructor(
+    last: StreamId,
+    read: number | undefined,
+    pending: PendingItems = [],
+    seenMs: Map<string, number> = new Map(),
+  ) {
+    this.last = last;
+    this.read = read;
+    this.pending = pending;
+    this.seenMs = seenMs;
+  }
+
+  /** Consumer names in bytewise order. */
+  get consumers(): string[] {
+    spend(this.seenMs.size * Cost.search);
+    return [...this.seenMs.keys()].sort();
+  }
+
+  /** Returns up to `countMax` pending entries of a consumer, after an ID if one is given. */
+  pendingOf(consumer: string, after?: StreamId, countMax = Infinity): Pending[] {
+    if (this.pending.of !== undefined) return this.pending.of(consumer, after, countMax);
+    spend(this.pending.length * Cost.element);
+    return this.pending.slice().filter((one) =>
+      one.consumer === consumer && (after === undefined || compareIds(one.id, after) > 0)
+    ).slice(0, countMax);
+  }
+
+  countOf(consumer: string): number {
+    return this.pending.countOf?.(consumer) ?? this.pendingOf(consumer).length;
+  }
+
+  find(id: StreamId): Pending | undefined {
+    const place = placeOf(this.pending, id);
+    return place === undefined ? undefined : this.pending.at(place);
+  }
+
+  /** Adds a pending entry, replacing any with the same ID. */
+  put(pending: Pending): void {
+    if (this.pending.put !== undefined) return this.pending.put(pending);
+    spend(Cost.search);
+    const place = countBefore(this.pending, pending.id);
+    this.pending.splice(place, this.pending.at(place)?.id === pending.id ? 1 : 0, pending);
+  }
+
+  /** Removes a pending entry. Returns false if it was not pending. */
+  release(id: StreamId): boolean {
+    if (this.pending.release !== undefined) return this.pending.release(id);
+    spend(Cost.search);
+    const place = placeOf(this.pending, id);
+    if (place === undefined) return false;
+    this.pending.splice(place, 1);
+    return true;
+  }
+
+  /** Removes a consumer and discards its pending entries. Returns their number. */
+  dismiss(consumer: string): number {
+    const own = this.pendingOf(consumer);
+    for (const { id } of own) this.release(id);
+    this.seenMs.delete(consumer);
+    return own.length;
+  }
+}

@@ -1,0 +1,117 @@
+// Piggybacks commit index updates by delaying empty appends for 2 to 10 ms.
+//
+// An empty append mainly carries the commit index, which the next non-empty append also carries.
+// Sending it separately costs about as much CPU time as sending entries, just when the next request
+// needs the CPU. Delayed updates of all groups on a node are flushed together, with another group's
+// entries if possible.
+//
+// Raft tolerates delayed and dropped messages, so this does not affect safety.
+
+import type { ReplicaId } from "../../base/ids.ts";
+import type { Clock, TimerHandle } from "../../platform/ports.ts";
+import type { Message } from "../../raft/mod.ts";
+import {
+  COMMIT_UPDATE_DELAY_MS,
+  COMMIT_UPDATE_DELAY_MS_MAX,
+  PIGGYBACK_AFTER_MS,
+} from "./tuning.ts";
+
+/** Schedules the flushing of delayed commit updates for all groups on a node. */
+export class NoticeBoard {
+  readonly #clock: Clock;
+  readonly #areEntriesComing: () => boolean;
+  readonly #holders = new Set<CommitNotices>();
+  #sinceMs = 0;
+  #timer: TimerHandle | undefined;
+
+  /** Creates a flusher. `areEntriesComing` returns true while proposals are queued. */
+  constructor(clock: Clock, areEntriesComing: () => boolean) {
+    this.#clock = clock;
+    this.#areEntriesComing = areEntriesComing;
+  }
+
+  /** Registers a group that has a delayed update. */
+  held(holder: CommitNotices): void {
+    this.#holders.add(holder);
+    if (this.#timer !== undefined) return;
+    this.#sinceMs = this.#clock.monotonicMs();
+    this.#wait();
+  }
+
+  /**
+   * Starts the flush timer. After it fires, one more event loop iteration runs so that pending
+   * client requests are read before checking for proposals.
+   */
+  #wait(): void {
+    this.#timer = this.#clock.setTimer(COMMIT_UPDATE_DELAY_MS, () => {
+      this.#timer = this.#clock.defer(() => {
+        const heldMs = this.#clock.monotonicMs() - this.#sinceMs;
+        if (heldMs < COMMIT_UPDATE_DELAY_MS_MAX && this.#areEntriesComing()) this.#wait();
+        else this.#release();
+      });
+    });
+  }
+
+  /**
+   * Flushes delayed updates when `sender` sends entries, because sharing that network write is
+   * nearly free.
+   */
+  entriesSent(sender: CommitNotices): void {
+    if (
+      this.#timer === undefined || this.#clock.monotonicMs() - this.#sinceMs < PIGGYBACK_AFTER_MS
+    ) return;
+    // If only the sender has updates, its own entries are about to supersede them.
+    if (this.#holders.size > 1 || !this.#holders.has(sender)) this.#release();
+  }
+
+  /** Unregisters a group that has no delayed updates left. */
+  dropped(holder: CommitNotices): void {
+    this.#holders.delete(holder);
+    if (this.#holders.size > 0) return;
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  #release(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    for (const holder of this.#holders) holder.release();
+    this.#holders.clear();
+  }
+}
+
+/** Delayed commit updates of one group. */
+export class CommitNotices {
+  readonly #board: NoticeBoard;
+  readonly #send: (message: Message) => void;
+  /** Latest delayed update for each recipient. */
+  readonly #held = new Map<ReplicaId, Message>();
+
+  constructor(board: NoticeBoard, send: (message: Message) => void) {
+    this.#board = board;
+    this.#send = send;
+  }
+
+  /** Sends an append immediately if it has entries, and otherwise delays it. */
+  take(message: Message): void {
+    if (message.entries.length === 0) {
+      this.#held.set(message.to, message);
+      return this.#board.held(this);
+    }
+    if (this.#held.delete(message.to) && this.#held.size === 0) this.#board.dropped(this);
+    this.#send(message);
+    this.#board.entriesSent(this);
+  }
+
+  /** Sends all delayed updates. */
+  release(): void {
+    for (const notice of this.#held.values()) this.#send(notice);
+    this.#held.clear();
+  }
+
+  /** Discards all delayed updates. */
+  stop(): void {
+    this.#held.clear();
+    this.#board.dropped(this);
+  }
+}

@@ -1,0 +1,94 @@
+// Submits one group's queued proposals and reads to its Raft core, in the node-wide batches
+// scheduled by `proposal_batcher.ts` and `read_index_batcher.ts`. A proposal that the core does not accept
+// never enters the log, so it fails as not applied.
+
+import { assert } from "../../base/assert.ts";
+import { NONE, type RawNode, Role } from "../../raft/mod.ts";
+import type { ReplicaOptions } from "../options.ts";
+import type { RoundMember } from "./proposal_batcher.ts";
+import type { Proposals } from "../proposals.ts";
+import type { Reads } from "../reads.ts";
+import type { WorkTimes } from "../stage_timings.ts";
+
+interface GroupRoundsParts<Result> {
+  readonly core: RawNode;
+  readonly proposals: Proposals<Result>;
+  readonly reads: Reads;
+  readonly times: WorkTimes;
+}
+
+export class GroupRounds<Result> {
+  readonly #options: Pick<ReplicaOptions<unknown>, "proposalRounds" | "readRounds" | "log">;
+  readonly #core: RawNode;
+  readonly #proposals: Proposals<Result>;
+  readonly #reads: Reads;
+  readonly #times: WorkTimes;
+  readonly #member: RoundMember;
+
+  constructor(
+    options: Pick<ReplicaOptions<unknown>, "proposalRounds" | "readRounds" | "log" | "join">,
+    { core, proposals, reads, times }: GroupRoundsParts<Result>,
+  ) {
+    this.#options = options;
+    this.#core = core;
+    this.#proposals = proposals;
+    this.#reads = reads;
+    this.#times = times;
+    this.#member = { join: options.join };
+  }
+
+  /**
+   * Reports the current proposal counts. Call this whenever they change. Proposals blocked by a
+   * leadership transfer are excluded, so that other groups do not wait for them.
+   */
+  noteProposals(): void {
+    const { queued, waiting } = this.#proposals;
+    const isHeld = this.#core.leadTransferee !== NONE;
+    this.#options.proposalRounds.note(this.#member, isHeld ? 0 : queued, waiting);
+  }
+
+  /** Signals that reads are queued. */
+  wantReads(): void {
+    this.#options.readRounds.want(this.#member);
+  }
+
+  /** Proposes the queued entries if the node-wide batch is open. */
+  propose(nowMs: number): void {
+    if (this.#proposals.queued === 0) return;
+    // Hold proposals during a leadership transfer, which usually takes one round trip. Rejecting
+    // them would only cause repeated retries. They are rejected or proposed when the transfer ends.
+    if (this.#core.leadTransferee !== NONE) return;
+    this.noteProposals();
+    const { proposalRounds, log } = this.#options;
+    if (!proposalRounds.opens(this.#member, log)) return;
+    const batch = this.#proposals.take();
+    if (this.#core.role !== Role.Leader) return this.#proposals.refuse(batch, "not-leader");
+    const result = this.#core.proposeBatch(batch.map((proposal) => proposal.data));
+    if (result.kind === "appended") {
+      this.#proposals.appended(batch, result.term, result.index);
+      this.#times.appended(result.index + batch.length - 1, nowMs);
+    } else {
+      assert(result.kind === "dropped", "the core must not forward proposals");
+      this.#proposals.refuse(batch, "overloaded");
+    }
+  }
+
+  /**
+   * Starts a ReadIndex round for the queued reads, if it is due and the in-flight limit allows it.
+   */
+  read(nowMs: number): void {
+    const dueInMs = this.#reads.dueInMs(nowMs);
+    if (dueInMs === undefined) return this.#options.readRounds.leave(this.#member);
+    const over = this.#options.readRounds.begin(this.#member, dueInMs);
+    if (over === undefined) return;
+    const context = this.#reads.beginRound(nowMs, over);
+    const asked = this.#core.role === Role.Leader && this.#core.readIndex(context);
+    if (!asked) this.#reads.lostLeadership();
+  }
+
+  /** Removes the group from the node-wide batches. */
+  stop(): void {
+    this.#options.proposalRounds.leave(this.#member);
+    this.#options.readRounds.leave(this.#member);
+  }
+}

@@ -1,0 +1,138 @@
+// Cross-group proposal batching: all groups on a node propose in the same scheduler turn, so they
+// share one WAL write, one sync and one message per peer.
+//
+// Without it, groups with a few clients each would propose at different times, and each would pay
+// the full cost. A proposal is delayed by at most the rest of one sync plus the linger limits in
+// `batch_policy.ts`.
+
+import type { Clock, TimerHandle } from "../../platform/ports.ts";
+import { afterHold, BatchFill } from "./batch_policy.ts";
+import type { GroupLog } from "../storage_interfaces.ts";
+
+/** A group that takes part in node-wide batching. */
+export interface RoundMember {
+  /**
+   * Schedules the group to retry, within the current turn if one is running, so that its messages
+   * are flushed with that turn.
+   */
+  join(): void;
+}
+
+interface Entry {
+  queued: number;
+  waiting: number;
+  /** Whether the group has been admitted to the open round. */
+  admitted: boolean;
+}
+
+export class ProposalRounds {
+  readonly #clock: Clock;
+  readonly #fill = new BatchFill();
+  readonly #entries = new Map<RoundMember, Entry>();
+  #queued = 0;
+  #waiting = 0;
+  #awaitsSync = false;
+  /** Whether this round has already waited for a sync. It must not wait for another. */
+  #sawSync = false;
+  #holdTimer: TimerHandle | undefined;
+  /** Total queue length at the last batching decision. */
+  #held = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Whether any group has proposals that are not yet in the log. */
+  get hasQueued(): boolean {
+    return this.#queued > 0;
+  }
+
+  /**
+   * Updates a group's counts of queued proposals and of appended but unapplied proposals. Call this
+   * whenever they change.
+   */
+  note(member: RoundMember, queued: number, waiting: number): void {
+    let entry = this.#entries.get(member);
+    if (entry === undefined) {
+      if (queued === 0 && waiting === 0) return;
+      this.#entries.set(member, entry = { queued: 0, waiting: 0, admitted: false });
+    }
+    const hadWaiting = this.#waiting > 0;
+    this.#queued += queued - entry.queued;
+    this.#waiting += waiting - entry.waiting;
+    entry.queued = queued;
+    entry.waiting = waiting;
+    if (queued === 0) {
+      entry.admitted = false;
+      if (waiting === 0) this.#entries.delete(member);
+    }
+    // All earlier proposals have committed, so re-evaluate the linger with the shorter post-commit
+    // limit.
+    if (hadWaiting && this.#waiting === 0 && this.#holdTimer !== undefined) this.#rouse();
+  }
+
+  /** Removes a stopped group. */
+  leave(member: RoundMember): void {
+    this.note(member, 0, 0);
+    if (this.#entries.size === 0) this.#stopWaiting();
+  }
+
+  /**
+   * Returns true if `member` should propose its non-empty queue now. Otherwise `join` is called
+   * when it should try again. `log` is the node's shared WAL.
+   */
+  opens(member: RoundMember, log: Pick<GroupLog, "isSyncing" | "afterSync">): boolean {
+    const entry = this.#entries.get(member);
+    if (entry === undefined) return true;
+    if (entry.admitted) {
+      entry.admitted = false;
+      return true;
+    }
+    // Entries appended during a sync wait for the next sync anyway, so use that time to gather
+    // more. If the batch is already full, propose now so that the followers can start writing.
+    if (log.isSyncing && !this.#sawSync && !this.#fill.isWhole(this.#queued, this.#waiting)) {
+      this.#awaitSync(log);
+      return false;
+    }
+    // A linger is already running and no new proposals have arrived.
+    if (this.#holdTimer !== undefined && this.#queued === this.#held) return false;
+    this.#held = this.#queued;
+    const nowMs = this.#clock.monotonicMs();
+    const holdMs = this.#fill.holdMs(this.#queued, this.#waiting, nowMs);
+    if (holdMs === 0) this.#open(entry);
+    else this.#holdTimer ??= afterHold(this.#clock, holdMs, () => this.#rouse());
+    return holdMs === 0;
+  }
+
+  /** Opens a round for `first` and admits every other group with queued proposals. */
+  #open(first: Entry): void {
+    this.#stopWaiting();
+    this.#sawSync = false;
+    this.#fill.taken();
+    for (const [member, entry] of this.#entries) {
+      entry.admitted = entry !== first && entry.queued > 0;
+      if (entry.admitted) member.join();
+    }
+  }
+
+  #awaitSync(log: Pick<GroupLog, "afterSync">): void {
+    if (this.#awaitsSync) return;
+    this.#awaitsSync = true;
+    log.afterSync(() => {
+      this.#awaitsSync = false;
+      this.#sawSync = true;
+      this.#rouse();
+    });
+  }
+
+  /** Cancels the linger and schedules every group with queued proposals to retry. */
+  #rouse(): void {
+    this.#stopWaiting();
+    for (const [member, { queued }] of this.#entries) if (queued > 0) member.join();
+  }
+
+  #stopWaiting(): void {
+    this.#holdTimer?.cancel();
+    this.#holdTimer = undefined;
+  }
+}

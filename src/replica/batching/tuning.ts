@@ -1,0 +1,58 @@
+// Tuning constants for the batching of proposals, ReadIndex rounds and commit index updates. They
+// trade latency for throughput, and none of them affects safety.
+
+// Lingering of proposal and read batches (`batch_policy.ts`).
+
+/** Maximum wait for the previous batch to commit. After that, sending is better than waiting. */
+export const COMMIT_MS_MAX = 4;
+/** Maximum wait after a commit if no requests arrive. */
+export const LINGER_MS_MAX = 1;
+/**
+ * Maximum wait while requests keep arriving. A slow CPU reads {@linkcode FULL_MAX} in this time.
+ */
+export const EXTENDED_LINGER_MS_MAX = 8;
+/** Fraction of the estimated clients that makes a batch full. A few clients are always late. */
+export const FULL_FRACTION = 0.97;
+/** Replacement for `FULL_FRACTION` when the clients appear to be open-loop. */
+export const OPEN_LOOP_FULL_FRACTION = 0.34;
+/** Number of consecutive expired lingers that indicates open-loop clients. */
+export const EXPIRED_LINGERS_MAX = 8;
+/**
+ * Client count up to which a batch waits for every client, since a straggler costs a whole batch.
+ */
+export const FEW_CLIENTS = 8;
+/**
+ * Number of batches for which an expired linger lowers the threshold. During that time, one of a
+ * few clients may be missing.
+ */
+export const LENIENT_BATCHES = 32;
+/**
+ * Size at which a batch is always full. Waiting longer would save little and leave the disks idle.
+ */
+export const FULL_MAX = 64;
+/** Number of consecutive event loop iterations without a request that end the wait. */
+export const EMPTY_ROUNDS = 3;
+
+// ReadIndex rounds (`read_index_batcher.ts`).
+
+/**
+ * Maximum number of node-wide rounds in flight. A few hide the round-trip time, but many would
+ * defeat batching.
+ */
+export const READ_ROUNDS_IN_FLIGHT_MAX = 3;
+/**
+ * Age at which a round stops counting toward the limit, because one of its groups has unreachable
+ * or distant followers.
+ */
+export const READ_ROUND_TIMEOUT_MS = 10;
+
+// Deferred commit index updates (`commit_piggyback.ts`).
+
+/** Time that an update waits for an append with entries. */
+export const COMMIT_UPDATE_DELAY_MS = 2;
+/** Maximum wait while proposals are queued, because their entries will be sent soon. */
+export const COMMIT_UPDATE_DELAY_MS_MAX = 10;
+/**
+ * Age at which an update is sent with any group's entries. Until then it waits for its own group.
+ */
+export const PIGGYBACK_AFTER_MS = 1;

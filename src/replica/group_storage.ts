@@ -1,0 +1,160 @@
+// Adapters that give one Raft group access to the node's shared WAL and snapshot store, converting
+// between the types of `replica/` and those of `wal/` and `snapshot/`.
+
+import type { LogIndex, PartitionId } from "../base/ids.ts";
+import { levelOfEntry } from "../base/levels.ts";
+import {
+  type AppliedConfiguration,
+  decodeConfiguration,
+  encodeConfiguration,
+} from "./configuration.ts";
+import type {
+  GroupLog,
+  GroupSnapshots,
+  LogAppend,
+  SnapshotFile,
+  SnapshotPoint,
+} from "./storage_interfaces.ts";
+import type { SnapshotFile as StoredSnapshotFile, SnapshotStore } from "../snapshot/mod.ts";
+import type { SnapshotMarker, Wal } from "../wal/mod.ts";
+
+/** Initial snapshot point of a replica that receives its entire state from the leader. */
+export const NO_SNAPSHOT: SnapshotPoint = {
+  index: 0,
+  term: 0,
+  configuration: {
+    confState: { voters: [], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false },
+    confIndex: 0,
+    confEpoch: 0,
+  },
+};
+
+function markerOf(point: SnapshotPoint): SnapshotMarker {
+  return {
+    index: point.index,
+    term: point.term,
+    confState: encodeConfiguration(point.configuration),
+  };
+}
+
+/** Converts a WAL snapshot marker to a `SnapshotPoint`. */
+export function pointOf(marker: SnapshotMarker | null): SnapshotPoint {
+  if (marker === null) return NO_SNAPSHOT;
+  const configuration = decodeConfiguration(marker.confState);
+  return { index: marker.index, term: marker.term, configuration };
+}
+
+/** One group's part of the shared log. */
+export class SharedGroupLog implements GroupLog {
+  readonly #wal: Wal;
+  readonly #snapshots: SnapshotStore;
+  readonly #group: PartitionId;
+  readonly #onAppend: (entries: LogAppend["entries"]) => void;
+
+  /** Creates the adapter. `onAppend` is called with the entries of every append. */
+  constructor(
+    wal: Wal,
+    snapshots: SnapshotStore,
+    group: PartitionId,
+    onAppend: (entries: LogAppend["entries"]) => void = () => {},
+  ) {
+    this.#onAppend = onAppend;
+    this.#wal = wal;
+    this.#snapshots = snapshots;
+    this.#group = group;
+  }
+
+  append({ hardState, entries, snapshot }: LogAppend, onDurable: () => void): void {
+    let level = 0;
+    for (const { data } of entries) level = Math.max(level, levelOfEntry(data));
+    this.#wal.requireLevel(level);
+    this.#onAppend(entries);
+    this.#wal.append(
+      {
+        group: this.#group,
+        hardState,
+        entries,
+        snapshot: snapshot === null ? null : markerOf(snapshot),
+      },
+      snapshot === null ? onDurable : () => {
+        this.#snapshots.removeOlder(this.#group, snapshot.index);
+        onDurable();
+      },
+    );
+  }
+
+  afterPending(callback: () => void): void {
+    this.#wal.afterPending(callback);
+  }
+
+  afterSync(callback: () => void): void {
+    this.#wal.afterSync(callback);
+  }
+
+  get isSyncing(): boolean {
+    return this.#wal.isSyncing;
+  }
+
+  recordConfiguration(index: LogIndex, configuration: AppliedConfiguration): void {
+    this.#wal.recordConfiguration(this.#group, index, encodeConfiguration(configuration));
+  }
+
+  snapshotTaken(point: SnapshotPoint): void {
+    this.#wal.snapshotTaken(this.#group, markerOf(point), () => {
+      this.#snapshots.removeOlder(this.#group, point.index);
+    });
+  }
+
+  get bytesSinceSnapshot(): number {
+    return this.#wal.bytesSinceSnapshot(this.#group);
+  }
+}
+
+/** One group's part of the node's snapshot files. */
+export class SharedGroupSnapshots implements GroupSnapshots {
+  readonly #store: SnapshotStore;
+  readonly #group: PartitionId;
+
+  constructor(store: SnapshotStore, group: PartitionId) {
+    this.#store = store;
+    this.#group = group;
+  }
+
+  get latest(): SnapshotFile | undefined {
+    return described(this.#store.latest(this.#group));
+  }
+
+  find(index: LogIndex): SnapshotFile | undefined {
+    return described(this.#store.find(this.#group, index));
+  }
+
+  async write(point: SnapshotPoint, chunks: Iterator<Uint8Array>): Promise<SnapshotFile> {
+    const metadata = { group: this.#group, ...markerOf(point) };
+    const file = await this.#store.write({ metadata, chunks: () => chunks });
+    return described(file)!;
+  }
+
+  read(file: SnapshotFile): AsyncIterable<Uint8Array> {
+    return this.#store.read(this.storedFile(file));
+  }
+
+  markDamaged(file: SnapshotFile): void {
+    this.#store.markDamaged(this.storedFile(file));
+  }
+
+  /** Returns the snapshot store's record of `file`. Throws if the file is no longer available. */
+  storedFile(file: SnapshotFile): StoredSnapshotFile {
+    const stored = this.#store.find(this.#group, file.point.index);
+    if (stored === undefined) {
+      throw new Error(
+        `Cannot read snapshot ${file.point.index} of group ${this.#group}: the file is no longer available`,
+      );
+    }
+    return stored;
+  }
+}
+
+function described(file: StoredSnapshotFile | undefined): SnapshotFile | undefined {
+  if (file === undefined) return undefined;
+  return { point: pointOf(file.metadata), sizeBytes: file.sizeBytes };
+}

@@ -1,0 +1,168 @@
+// Table of a partition's large collections, which maps each key to its item lists.
+//
+// Cloning the table takes microseconds. It starts a new generation, and older lists are copied on
+// their next write (invariant: copy-on-write-generations). `records/records.ts` keeps this table
+// consistent with the records.
+
+import { assert } from "../../base/assert.ts";
+import { newTree, type Tree } from "../tree.ts";
+import type { Key } from "../types.ts";
+import { type Lists, makeEdits, UndoLog } from "./edits.ts";
+import { ItemList, nextMoment, type OnShared } from "./counted_btree.ts";
+
+/** Estimated memory of a collection apart from its leaves: its objects and its tree entry. */
+const LONG_VALUE_OVERHEAD_BYTES = 512;
+
+/** Lists of one collection. They are immutable once they are shared with a clone. */
+interface LongValue {
+  readonly moment: number;
+  readonly lists: (ItemList | undefined)[];
+}
+
+/** Bookkeeping for a clone that is in use. */
+interface CopyMark {
+  /** Generation of the clone. It references pages up to this generation. */
+  readonly moment: number;
+  /** Size of the pages that only the clone still references. */
+  outlivedBytes: number;
+}
+
+/** Observer that retains earlier versions of collections (`past_versions.ts`). */
+export interface VersionKeeper {
+  /** Returns whether the key's next edit must be reported. */
+  tracks(key: Key): boolean;
+  /** Receives the undo edits after an edit of a tracked key. */
+  onEdited(key: Key, undo: string): void;
+  /** Runs before the key's lists are deleted or moved. */
+  beforeEnd(key: Key): void;
+}
+
+const undoLog = new UndoLog();
+
+export class LongValues {
+  /** Observer of edits. Clones do not inherit it. */
+  keeper: VersionKeeper | undefined;
+  #values: Tree<LongValue> = newTree();
+  #moment = nextMoment();
+  #sizeBytes = 0;
+  readonly #copies = new Set<CopyMark>();
+  /** Registration of this clone with its origin. Undefined unless the table is a clone. */
+  #origin: { readonly copies: Set<CopyMark>; readonly mark: CopyMark } | undefined;
+  readonly #onShared: OnShared = (moment, sizeBytes) => {
+    for (const copy of this.#copies) if (moment <= copy.moment) copy.outlivedBytes += sizeBytes;
+  };
+
+  clone(): LongValues {
+    const copy = new LongValues();
+    const mark = { moment: nextMoment(), outlivedBytes: 0 };
+    this.#copies.add(mark);
+    copy.#origin = { copies: this.#copies, mark };
+    copy.#values = this.#values.clone();
+    copy.#sizeBytes = this.#sizeBytes;
+    this.#moment = nextMoment();
+    return copy;
+  }
+
+  /** Unregisters a clone from its origin. */
+  release(): void {
+    this.#origin?.copies.delete(this.#origin.mark);
+  }
+
+  /** Memory that only this clone retains, or 0 if the table is not a clone. */
+  get outlivedBytes(): number {
+    return this.#origin?.mark.outlivedBytes ?? 0;
+  }
+
+  get size(): number {
+    return this.#values.size;
+  }
+
+  get sizeBytes(): number {
+    return this.#sizeBytes;
+  }
+
+  /** Returns the lists of the key's collection, if it has one. The caller must not modify them. */
+  get(key: Key): Lists | undefined {
+    return this.#values.get(key)?.lists;
+  }
+
+  /** Yields all collections in key order. */
+  *all(): Generator<readonly [Key, Lists]> {
+    for (const [key, { lists }] of this.#values.entries()) yield [key, lists];
+  }
+
+  #count(lists: Lists, sign: 1 | -1): void {
+    this.#sizeBytes += sign * (LONG_VALUE_OVERHEAD_BYTES + listsSizeBytes(lists));
+  }
+
+  /** Returns the key's collection for writing, copying it first if it is shared. */
+  #own(key: Key): LongValue {
+    const value = this.#values.get(key);
+    assert(value !== undefined, "a large collection must have lists");
+    return value.moment >= this.#moment ? value : this.#replace(key, value, this.#moment);
+  }
+
+  /** Replaces the key's lists with copy-on-write copies of generation `moment`. */
+  #replace(key: Key, { lists }: LongValue, moment: number): LongValue {
+    const own: LongValue = {
+      moment,
+      lists: lists.map((list) => list && new ItemList(moment, list, this.#onShared)),
+    };
+    this.#values.set(key, own);
+    return own;
+  }
+
+  /** Returns an immutable view of the key's current lists. */
+  freeze(key: Key): Lists {
+    const value = this.#values.get(key);
+    assert(value !== undefined, "a large collection must have lists");
+    this.#replace(key, value, nextMoment());
+    return value.lists;
+  }
+
+  /** Creates an empty collection at `key`, replacing any existing collection. */
+  begin(key: Key): void {
+    this.delete(key);
+    const value = { moment: this.#moment, lists: [] };
+    this.#values.set(key, value);
+    this.#count(value.lists, 1);
+  }
+
+  /** Applies edits that have already been validated. */
+  edit(key: Key, edits: Uint8Array): void {
+    const { lists, moment } = this.#own(key);
+    this.#count(lists, -1);
+    const undo = this.keeper?.tracks(key) ? undoLog : undefined;
+    makeEdits(
+      edits,
+      (number) => lists[number] ??= new ItemList(moment, undefined, this.#onShared),
+      undo,
+    );
+    this.#count(lists, 1);
+    if (undo !== undefined) this.keeper?.onEdited(key, undo.take());
+  }
+
+  /** Moves a collection to the key `to`, replacing any collection there. */
+  move(from: Key, to: Key): void {
+    this.delete(to);
+    this.keeper?.beforeEnd(from);
+    const value = this.#values.get(from);
+    assert(value !== undefined, "the source of a move must be a large collection");
+    this.#values.delete(from);
+    this.#values.set(to, value);
+  }
+
+  /** Deletes the key's collection, if it has one. */
+  delete(key: Key): void {
+    if (!this.#values.has(key)) return;
+    this.keeper?.beforeEnd(key);
+    const { lists } = this.#copies.size > 0 ? this.#own(key) : this.#values.get(key)!;
+    this.#count(lists, -1);
+    if (this.#copies.size > 0) { for (const list of lists) list?.drop(); }
+    this.#values.delete(key);
+  }
+}
+
+export function listsSizeBytes(lists: Lists): number {
+  return lists.reduce((sum, list) => sum + (list?.sizeBytes ?? 0), 0);
+}

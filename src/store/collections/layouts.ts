@@ -1,0 +1,255 @@
+// Maps each Redis collection type to item lists, and converts between those lists and JSON.
+//
+// The JSON is the same as for an inline collection (`redis_data/codec.ts`). A page of a
+// large collection is such a JSON value with a subset of the items.
+//
+//   hash         list 0: field -> value
+//   set          list 0: member
+//   list         list 0: value, without a key
+//   sorted set   list 0: score, member     list 1: member -> score
+//   stream       see `stream_layout.ts`
+//
+// A score takes 8 bytes (`NewItem.score`).
+
+import { bytesFromLatin1, latin1FromRange } from "../../base/bytes.ts";
+import {
+  listOf,
+  membersOf,
+  parseByteJson,
+  textOf,
+  writeByteJson,
+} from "../../base/binary_safe_json.ts";
+import { BytesWriter } from "../../base/codec.ts";
+import type { ContentType, ItemsPosition } from "../types.ts";
+import { NewItem, scoreAt } from "./edit_builder.ts";
+import { type Lists, writeEdit, writeItem } from "./edits.ts";
+import type { ItemList } from "./counted_btree.ts";
+import { type Layout, type Pair, STREAM } from "./stream_layout.ts";
+import { DOCUMENT_ITEM_WORK_BYTES } from "../../base/limits.ts";
+
+const scratch = new NewItem();
+
+function bytesOfScore(score: number): string {
+  const { keyAt } = scratch.begin(8).score(score);
+  return latin1FromRange(scratch.bytes, keyAt, scratch.end);
+}
+
+function scoreIn(bytes: string): number {
+  scratch.begin(8).text(bytes.slice(0, 8));
+  return scoreAt(scratch.bytes, scratch.keyAt);
+}
+
+/** Formats a score as a JSON number. Infinities become ±1e999. */
+export function scoreText(score: number): string {
+  if (Number.isFinite(score)) return Object.is(score, -0) ? "-0" : String(score);
+  return score > 0 ? "1e999" : "-1e999";
+}
+
+const HASH: Layout = {
+  slackBytes: 0,
+  paged: [0],
+  hasKeys: true,
+  write: ([fields = []], quote) =>
+    `{${fields.map(([field, value]) => `${quote(field)}:${quote(value)}`).join()}}`,
+  read: (document, bytesOf) => [
+    Object.entries(membersOf(document)).map(([field, value]) => [
+      bytesOf(field),
+      textOf(value, bytesOf),
+    ]),
+  ],
+};
+
+const SET: Layout = {
+  slackBytes: 2,
+  paged: [0],
+  hasKeys: true,
+  write: ([members = []], quote) => `[${members.map(([member]) => quote(member)).join()}]`,
+  read: (document, bytesOf) => [listOf(document).map((member) => [textOf(member, bytesOf), ""])],
+};
+
+const LIST: Layout = {
+  slackBytes: 0,
+  paged: [0],
+  hasKeys: false,
+  write: ([values = []], quote) => `[${values.map(([, value]) => quote(value)).join()}]`,
+  read: (document, bytesOf) => [listOf(document).map((value) => ["", textOf(value, bytesOf)])],
+};
+
+const SORTED_SET: Layout = {
+  slackBytes: 6,
+  paged: [0],
+  hasKeys: true,
+  write: ([members = []], quote) =>
+    `[${members.map(([key]) => `[${quote(key.slice(8))},${scoreText(scoreIn(key))}]`).join()}]`,
+  read(document, bytesOf) {
+    const scores = new Map(
+      listOf(document).map((pair) => {
+        const [member, score] = listOf(pair);
+        if (typeof score !== "number") throw new TypeError("expected a numeric score");
+        return [textOf(member, bytesOf), bytesOfScore(score)];
+      }),
+    );
+    return [Array.from(scores, ([member, score]) => [score + member, ""]), [...scores]];
+  },
+};
+
+const LAYOUTS: ReadonlyMap<ContentType, Layout> = new Map([
+  ["application/x-redis-hash+json", HASH],
+  ["application/x-redis-list+json", LIST],
+  ["application/x-redis-set+json", SET],
+  ["application/x-redis-zset+json", SORTED_SET],
+  ["application/x-redis-stream+json", STREAM],
+]);
+
+// ----------------------------------------------------------------------------------------- reading
+
+export interface ItemsBounds {
+  readonly itemsMax: number;
+  /** Approximate limit on the size of keys and values. */
+  readonly sizeBytesMax: number;
+}
+
+export interface ItemsPage {
+  /** JSON value with the page's items, as a latin1 string. */
+  readonly document: string;
+  /** Position at which the next page starts, or undefined after the last page. */
+  readonly next: ItemsPosition | undefined;
+}
+
+/**
+ * Returns whether items of this type have keys. Other items have only an index, which can shift.
+ */
+export function hasKeyedItems(contentType: ContentType): boolean {
+  return LAYOUTS.get(contentType)?.hasKeys ?? false;
+}
+
+function placeAfter(list: ItemList, { hasKeys }: Layout, { key, place }: ItemsPosition): number {
+  if (!hasKeys) return place;
+  const found = list.find(bytesFromLatin1(key));
+  return list.found ? found + 1 : found;
+}
+
+/**
+ * Returns the page after `after`, or the first page. Returns undefined for an unknown content type.
+ */
+export function itemsAfter(
+  contentType: ContentType,
+  lists: Lists,
+  after: ItemsPosition | undefined,
+  { itemsMax, sizeBytesMax }: ItemsBounds,
+): ItemsPage | undefined {
+  const layout = LAYOUTS.get(contentType);
+  if (layout === undefined) return undefined;
+  const pairs: Pair[][] = [];
+  let last = after;
+  let count = 0;
+  let sizeBytes = 0;
+  let isFull = false;
+  const first = after === undefined ? 0 : Math.max(0, layout.paged.indexOf(after.list));
+  for (const number of layout.paged.slice(first)) {
+    const list = lists[number];
+    const from = list !== undefined && after?.list === number ? placeAfter(list, layout, after) : 0;
+    if (list === undefined || from >= list.size) continue;
+    isFull = count >= itemsMax || sizeBytes >= sizeBytesMax;
+    if (isFull) break;
+    const own: Pair[] = pairs[number] = [];
+    let place = from;
+    list.walk(from, ({ bytes, at, keyAt, valueAt, end }) => {
+      own.push([latin1FromRange(bytes, keyAt, valueAt), latin1FromRange(bytes, valueAt, end)]);
+      place++;
+      count++;
+      sizeBytes += end - at;
+      return count < itemsMax && sizeBytes < sizeBytesMax;
+    });
+    last = { list: number, key: own[own.length - 1][0], place };
+    isFull = place < list.size;
+    if (isFull) break;
+  }
+  const document = writeByteJson((quote) => layout.write(pairs, quote));
+  return { document, next: isFull ? last : undefined };
+}
+
+/** Minimum size of an item in JSON: two quotes and a comma. */
+const ITEM_TEXT_BYTES_MIN = 3;
+/** Maximum ratio of item bytes to JSON bytes. A stream repeats group names in its items. */
+const ITEM_BYTES_RATIO_MAX = 4;
+
+/** Returns in constant time whether the JSON might fit. The result is equal on all replicas. */
+export function mayFitDocument(
+  contentType: ContentType,
+  lists: Lists,
+  sizeBytesMax: number,
+): boolean {
+  const layout = LAYOUTS.get(contentType);
+  if (layout === undefined) return false;
+  const { size = 0, itemBytes = 0 } = lists[0] ?? {};
+  const leastBytes = Math.max(size * ITEM_TEXT_BYTES_MIN, itemBytes - size * layout.slackBytes);
+  const pagedBytes = layout.paged.reduce((sum, number) => sum + (lists[number]?.itemBytes ?? 0), 0);
+  return leastBytes <= sizeBytesMax && pagedBytes <= ITEM_BYTES_RATIO_MAX * sizeBytesMax;
+}
+
+/** Returns the work of rendering all items as JSON, in bytes. */
+export function measureDocumentWork(lists: Lists): number {
+  return lists.reduce(
+    (sum, list) => sum + (list ? list.itemBytes + list.size * DOCUMENT_ITEM_WORK_BYTES : 0),
+    0,
+  );
+}
+
+/** Renders all items as JSON. Returns undefined if the JSON is too large or the type is unknown. */
+export function documentOf(
+  contentType: ContentType,
+  lists: Lists,
+  sizeBytesMax: number,
+): string | undefined {
+  if (!mayFitDocument(contentType, lists, sizeBytesMax)) return undefined;
+  const all = { itemsMax: Infinity, sizeBytesMax: Infinity };
+  const { document } = itemsAfter(contentType, lists, undefined, all)!;
+  return document.length > sizeBytesMax ? undefined : document;
+}
+
+// ----------------------------------------------------------------------------------------- writing
+
+/** Edits that add the items of a JSON value. */
+export interface DocumentEdits {
+  readonly edits: Uint8Array<ArrayBuffer>;
+  readonly itemCount: number;
+}
+
+/**
+ * Converts a JSON value into edits that add its items to a collection, which is empty if `isNew`.
+ * Keyed items are sorted and deduplicated (invariant: items-from-parser). Returns undefined if the
+ * JSON is not valid for the content type.
+ */
+export function editsOfDocument(
+  contentType: ContentType,
+  document: string,
+  isNew: boolean,
+): DocumentEdits | undefined {
+  const layout = LAYOUTS.get(contentType);
+  if (layout === undefined) return undefined;
+  let lists: readonly (readonly Pair[])[];
+  try {
+    const { value, bytesOf } = parseByteJson(document);
+    lists = layout.read(value, bytesOf);
+  } catch {
+    return undefined;
+  }
+  const writer = new BytesWriter(document.length);
+  let itemCount = 0;
+  lists.forEach((pairs, number) => {
+    const items = layout.hasKeys ? ascending(pairs) : pairs;
+    if (items.length === 0) return;
+    writeEdit(writer, number, layout.hasKeys && !isNew ? "by-key" : "end", 0, items.length);
+    for (const [key, value] of items) {
+      writeItem(writer, scratch.begin(key.length).text(key).text(value));
+    }
+    itemCount += items.length;
+  });
+  return { edits: writer.take(), itemCount };
+}
+
+/** Sorts pairs by key. For duplicate keys the last pair wins, as in `JSON.parse`. */
+function ascending(pairs: readonly Pair[]): Pair[] {
+  return [...new Map(pairs)].sort(([a], [b]) => a < b ? -1 : 1);
+}

@@ -1,0 +1,119 @@
+// Execution context of one extended transaction: its overlay, and the accounting of its work, range
+// keys and response size against its limits.
+
+import type { DocumentRenderer, LongVersion } from "../collections/documents.ts";
+import { plainRecord } from "../records/record_page.ts";
+import type {
+  ContentType,
+  Expiry,
+  Held,
+  Key,
+  OperationError,
+  RecordView,
+  TxnLimits,
+  TxnOperationResult,
+  TxnUsage,
+} from "../types.ts";
+import { isLong, storedLength, type StoredValue } from "../value.ts";
+import type { Overlay } from "./overlay.ts";
+
+/** Exceeded limit, which fails the entire transaction regardless of `onFailure`. */
+export type Excess = "range-too-large" | "txn-too-large";
+
+/** Return value of an operation. */
+export type Answer = TxnOperationResult | Excess;
+
+/**
+ * Fixed cost of a record in a response. Its key and content type also count as if fully escaped.
+ */
+const RECORD_OVERHEAD_BYTES = 256;
+const ESCAPED_CHARACTER_BYTES = 6;
+
+export function failed(error: OperationError): TxnOperationResult {
+  return { kind: "failed", error };
+}
+
+export class Work {
+  readonly overlay: Overlay;
+  readonly limits: TxnLimits;
+  #rangeKeys = 0;
+  #workBytes = 0;
+  #answerBytes = 0;
+  #documentsBytes = 0;
+  /** Large collections in the response, with the version at which each was read. */
+  readonly #longRecords: { record: { value: StoredValue } & RecordView; version: LongVersion }[] =
+    [];
+
+  constructor(overlay: Overlay, limits: TxnLimits) {
+    this.overlay = overlay;
+    this.limits = limits;
+  }
+
+  /** Bytes counted so far, including bytes that exceeded a limit. */
+  get usage(): TxnUsage {
+    const usage = { workSizeBytes: this.#workBytes, answerSizeBytes: this.#answerBytes };
+    const documentsSizeBytes = this.#documentsBytes;
+    return documentsSizeBytes === 0 ? usage : { ...usage, documentsSizeBytes };
+  }
+
+  /**
+   * Counts bytes read or written for a computation. Returns false if the work limit is exceeded.
+   */
+  count(bytes: number): boolean {
+    this.#workBytes += bytes;
+    return this.#workBytes <= this.limits.workSizeBytesMax;
+  }
+
+  /**
+   * Returns a key's state for the response, or "txn-too-large" if the response limit is exceeded.
+   */
+  held(live: RecordView | undefined): Held | Excess {
+    if (live === undefined) return { revision: 0 };
+    const names = live.key.length + live.contentType.length;
+    this.#answerBytes += RECORD_OVERHEAD_BYTES + names * ESCAPED_CHARACTER_BYTES +
+      storedLength(live.value);
+    if (this.#answerBytes > this.limits.answerSizeBytesMax) return "txn-too-large";
+    const record = plainRecord(live);
+    if (!isLong(record.value)) return { revision: live.revision, record };
+    const own = { ...record };
+    this.#longRecords.push({ record: own, version: this.overlay.versionOf(live.key) });
+    return { revision: live.revision, record: own };
+  }
+
+  /**
+   * Replaces the collection markers in the response with JSON values, as far as they fit. Call it
+   * after the last operation, so that a rendered value never makes the transaction fail.
+   */
+  showDocuments(renderer: DocumentRenderer): void {
+    const { valueSizeBytesMax, answerSizeBytesMax } = this.limits;
+    for (const { record, version } of this.#longRecords) {
+      const roomBytes = Math.min(valueSizeBytesMax, answerSizeBytesMax - this.#answerBytes);
+      const document = renderer.render(record.contentType, version, roomBytes);
+      if (document === undefined) continue;
+      record.value = document;
+      this.#answerBytes += document.length;
+      this.#documentsBytes += document.length;
+    }
+  }
+
+  /** Returns the live records of [start, end), or undefined if the range key limit is exceeded. */
+  range(start: Key, end: Key): readonly RecordView[] | undefined {
+    const found = this.overlay.range(start, end, this.limits.rangeKeysMax - this.#rangeKeys);
+    this.#rangeKeys += found?.length ?? 0;
+    return found;
+  }
+
+  /** Writes a computed value and returns its revision. An existing key keeps its content type. */
+  change(
+    operation: {
+      readonly key: Key;
+      readonly contentType: ContentType;
+      readonly expiry?: Expiry;
+    },
+    value: StoredValue,
+    live: RecordView | undefined,
+  ): number {
+    const { key, contentType, expiry = { kind: "keep" } } = operation;
+    return this.overlay.set(key, value, live?.contentType ?? contentType, expiry, live);
+  }
+}

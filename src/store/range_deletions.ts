@@ -1,0 +1,112 @@
+// Incremental range deletion: the replicated progress of running and recently finished deletions.
+//
+// A deletion advances in bounded steps, so any leader can continue it. It is not atomic. It removes
+// only keys that were written before its first entry (invariant: incremental-range-deletion).
+
+import type { Revision } from "../base/ids.ts";
+import { CLEARINGS_MAX, IDEMPOTENCY_RETENTION_MS } from "../base/limits.ts";
+import { isLiveAt } from "./comparisons.ts";
+import type { Locks } from "./txn/lock_table.ts";
+import type { Records } from "./records/records.ts";
+import type { Key, PartitionTimeMs, SteadyTimeMs } from "./types.ts";
+
+/** Immutable state of one range deletion. */
+export interface Clearing {
+  /**
+   * Revision of the entry that started the deletion. Only keys with a lower revision are removed.
+   */
+  readonly id: Revision;
+  /** Key at which the next step starts. */
+  readonly next: Key;
+  /** Exclusive end of the range, or `""` for no bound. */
+  readonly end: Key;
+  readonly deletedCount: number;
+  /** Steady time at which this record is dropped. It is set when the deletion finishes. */
+  readonly forgottenMs?: SteadyTimeMs;
+}
+
+export class Clearings {
+  /** Deletions in ascending order of ID. */
+  #all: readonly Clearing[];
+
+  constructor(all: readonly Clearing[] = []) {
+    this.#all = all;
+  }
+
+  /** Returns a copy in constant time. The array is never modified in place, so it can be shared. */
+  clone(): Clearings {
+    return new Clearings(this.#all);
+  }
+
+  all(): readonly Clearing[] {
+    return this.#all;
+  }
+
+  get(id: Revision): Clearing | undefined {
+    return this.#all.find((one) => one.id === id);
+  }
+
+  /** Oldest unfinished deletion, which the next step advances. */
+  get current(): Clearing | undefined {
+    return this.#all.length === 0
+      ? undefined
+      : this.#all.find(({ forgottenMs }) => forgottenMs === undefined);
+  }
+
+  /** Adds a deletion with the highest ID so far. Returns false if too many are unfinished. */
+  begin(clearing: Clearing): boolean {
+    if (this.#all.length >= CLEARINGS_MAX) {
+      const done = this.#all.findIndex(({ forgottenMs }) => forgottenMs !== undefined);
+      if (done < 0) return false;
+      this.#all = this.#all.toSpliced(done, 1);
+    }
+    this.#all = [...this.#all, clearing];
+    return true;
+  }
+
+  /** Replaces the deletion that has the same ID. */
+  update(clearing: Clearing): void {
+    this.#all = this.#all.map((one) => one.id === clearing.id ? clearing : one);
+  }
+
+  /** Marks a deletion as finished, and starts its retention period. */
+  finish(clearing: Clearing, steadyMs: SteadyTimeMs): void {
+    this.update({ ...clearing, forgottenMs: steadyMs + IDEMPOTENCY_RETENTION_MS });
+  }
+
+  /** Drops finished deletions whose retention has expired. */
+  purge(steadyMs: SteadyTimeMs): void {
+    if (this.#all.length === 0) return;
+    const isOver = ({ forgottenMs }: Clearing) =>
+      forgottenMs !== undefined && forgottenMs <= steadyMs;
+    if (this.#all.some(isOver)) this.#all = this.#all.filter((one) => !isOver(one));
+  }
+}
+
+/**
+ * Plans the next step of a deletion, which scans up to `limit` records and stops at a locked key.
+ * Returns the keys to remove and the start of the following step, which is undefined at the end of
+ * the range.
+ */
+export function stepOf(
+  { id, next, end }: Clearing,
+  records: Records,
+  timeMs: PartitionTimeMs,
+  limit: number,
+  locks: Locks,
+): { readonly doomed: readonly Key[]; readonly next: Key | undefined } {
+  const doomed: Key[] = [];
+  let last: Key | undefined;
+  let examined = 0;
+  for (const record of records.range(next, end === "" ? undefined : end)) {
+    if (examined === limit) break;
+    // The next step starts at the locked key, whose transaction is still unresolved.
+    if (locks.has(record.key)) return { doomed, next: record.key };
+    examined++;
+    last = record.key;
+    // Expired keys are left to the reaper, and keys written after the deletion started are kept.
+    if (record.revision < id && isLiveAt(record, timeMs)) doomed.push(last);
+  }
+  // Appending a zero byte gives the immediate successor of a key.
+  return { doomed, next: examined < limit || last === undefined ? undefined : last + "\0" };
+}

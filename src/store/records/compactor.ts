@@ -1,0 +1,99 @@
+// Incremental compaction of the record heap, like the cleaner of a log-structured file system.
+//
+// It moves the live records off the page with the most garbage, a few at a time, until the page can
+// be freed. Compaction is local to a process and invisible in the replicated state.
+
+import { copyRange } from "../../base/bytes.ts";
+import type { RecordHeap } from "./record_heap.ts";
+import type { RecordPage } from "./record_page.ts";
+import type { SharedWords } from "./cow_uint32_array.ts";
+
+/** Ratio of garbage to live bytes above which compaction starts. */
+const WASTE_RATIO = 0.2;
+/** Amount of garbage that is always tolerated, so that small partitions are not compacted. */
+const WASTE_BYTES_MIN = 256 * 1024;
+/** Garbage ratio for `tidy`, which runs under memory pressure or while the partition is idle. */
+const WASTE_RATIO_SHORT = 0.03;
+/** Bytes scanned per byte written. A page that is being compacted may still be two thirds live. */
+const PACE = 5;
+
+export class Cleaner {
+  readonly #heap: RecordHeap;
+  /** Record address of each slot. */
+  readonly #places: SharedWords;
+  /** Page that is being compacted. `#number` is its page number and `#at` the scan offset. */
+  #from: RecordPage | undefined;
+  #number = 0;
+  #at = 0;
+  #pagesSeen = 0;
+
+  constructor(heap: RecordHeap, places: SharedWords) {
+    this.#heap = heap;
+    this.#places = places;
+  }
+
+  /** Performs compaction work in proportion to `writtenBytes`. */
+  work(writtenBytes: number): void {
+    let left = writtenBytes * PACE;
+    while (left > 0) {
+      if (this.#from === undefined && !this.#begin()) return;
+      left -= this.#step(this.#from!);
+    }
+  }
+
+  /**
+   * Compacts with a lower garbage threshold, independently of writes, and scans about `sizeBytes`.
+   * Returns false when nothing is left to reclaim.
+   */
+  tidy(sizeBytes: number): boolean {
+    let left = sizeBytes;
+    while (left > 0) {
+      if (this.#from === undefined && !this.#find(WASTE_RATIO_SHORT)) return false;
+      left -= this.#step(this.#from!);
+    }
+    return true;
+  }
+
+  /**
+   * Selects a page to compact. After a failed search it waits until the heap has opened a new page.
+   */
+  #begin(): boolean {
+    return this.#pagesSeen !== this.#heap.pagesBegun && this.#find(WASTE_RATIO);
+  }
+
+  #find(wasteRatio: number): boolean {
+    const heap = this.#heap;
+    const wasteMax = Math.max(WASTE_BYTES_MIN, heap.liveBytes * wasteRatio);
+    this.#number = heap.mostWasteful(wasteMax);
+    this.#at = 0;
+    if (this.#number === 0) {
+      this.#pagesSeen = heap.pagesBegun;
+      return false;
+    }
+    this.#from = heap.pageNumbered(this.#number);
+    return true;
+  }
+
+  /** Scans one record and relocates it if it is live. Returns its size. */
+  #step(from: RecordPage): number {
+    const heap = this.#heap;
+    const at = this.#at;
+    // The heap frees the page when its last record is moved, and may reuse the page number.
+    if (heap.pageNumbered(this.#number) !== from || at >= from.used) {
+      this.#from = undefined;
+      return 0;
+    }
+    const end = from.end(at);
+    this.#at = end;
+    const place = heap.placeIn(this.#number, at);
+    const slot = from.slot(at);
+    if (from.removal(at) === undefined && this.#places.get(slot) === place) {
+      const moved = heap.reserve(end - at, "moved");
+      copyRange(from.bytes, at, end, heap.page.bytes, heap.at);
+      this.#places.set(slot, moved);
+      heap.hold(moved);
+      heap.drop(place);
+    }
+    return end - at;
+  }
+}

@@ -1,0 +1,288 @@
+// The watch history of a partition: a ring buffer of its latest changes, bounded in count and
+// bytes.
+//
+// The history is replicated state, so what it retains depends only on the log (invariant:
+// replicated-watch-history). Events are not copied. The ring holds the addresses of records and
+// tombstones in the record heap, and pins their pages.
+
+import type { Revision } from "../base/ids.ts";
+import { HISTORY_BYTES_MAX, HISTORY_EVENTS_MAX, WATCH_EXAMINED_MAX } from "../base/limits.ts";
+import type { Place, RecordHeap } from "./records/record_heap.ts";
+import { SharedWords } from "./records/cow_uint32_array.ts";
+import type { Key, WatchEvent, WatchFilter } from "./types.ts";
+import { storedLength } from "./value.ts";
+
+/** Fixed cost of an event, in addition to its key and value. */
+const EVENT_OVERHEAD_BYTES = 64;
+
+/**
+ * Position in the history. A watcher at this position has seen all changes up to and including it.
+ */
+export interface WatchPosition {
+  readonly revision: Revision;
+  readonly subIndex: number;
+}
+
+/** Sub-index that sorts after every change of a revision. */
+export const WHOLE_REVISION = 0xffffffff;
+
+/** Limits of one read of the history. */
+export interface HistoryBounds {
+  readonly eventsMax: number;
+  /** Maximum number of events examined, whether or not they match the filter. */
+  readonly examinedMax: number;
+  /** Size of keys and values at which the read ends, after the event that reaches it. */
+  readonly sizeBytesMax: number;
+}
+
+/** Result of one bounded read. */
+export interface HistoryPiece {
+  readonly events: WatchEvent[];
+  /**
+   * Position of the last event examined, or undefined if the read reached the end of the history.
+   */
+  readonly resume: WatchPosition | undefined;
+}
+
+/** Returns whether `filter` matches `key`. */
+export function wants(filter: WatchFilter, key: Key): boolean {
+  return filter.kind === "key" ? key === filter.key : key.startsWith(filter.prefix);
+}
+
+/** The retained events, and the position of the newest dropped event. */
+export class History {
+  readonly #heap: RecordHeap;
+  /**
+   * Ring of up to `HISTORY_EVENTS_MAX` pairs of record address and sub-index. It holds `#count`
+   * pairs starting at `#first`, in strictly ascending order of position.
+   */
+  #ring: SharedWords;
+  #first = 0;
+  #count = 0;
+  #sizeBytes = 0;
+  #floorRevision: Revision = 0;
+  #floorSubIndex = 0;
+
+  /** @param heap the heap that contains the records passed to `append` */
+  constructor(heap: RecordHeap, ring = new SharedWords()) {
+    this.#heap = heap;
+    this.#ring = ring;
+  }
+
+  get count(): number {
+    return this.#count;
+  }
+
+  /** Accounted size of the retained events. */
+  get sizeBytes(): number {
+    return this.#sizeBytes;
+  }
+
+  /** Position of the newest dropped event. A watcher before this position has missed a change. */
+  get floor(): WatchPosition {
+    return { revision: this.#floorRevision, subIndex: this.#floorSubIndex };
+  }
+
+  /** Revision of `floor`. */
+  get floorRevision(): Revision {
+    return this.#floorRevision;
+  }
+
+  /**
+   * Returns an isolated copy. `heap` must be a clone of this history's heap, taken at the same
+   * time.
+   */
+  clone(heap: RecordHeap): History {
+    const copy = new History(heap, this.#ring.clone());
+    copy.#first = this.#first;
+    copy.#count = this.#count;
+    copy.#sizeBytes = this.#sizeBytes;
+    copy.#floorRevision = this.#floorRevision;
+    copy.#floorSubIndex = this.#floorSubIndex;
+    return copy;
+  }
+
+  /** Restores the floor from a snapshot. Call it before the first `append`. */
+  resetFloor(floor: WatchPosition): void {
+    this.#floorRevision = floor.revision;
+    this.#floorSubIndex = floor.subIndex;
+  }
+
+  /** Appends the change at the address `place`, and drops the oldest events beyond the limits. */
+  append(place: Place, subIndex: number): void {
+    if (this.#count === HISTORY_EVENTS_MAX) this.#dropFirst();
+    const at = 2 * ((this.#first + this.#count) % HISTORY_EVENTS_MAX);
+    this.#ring.set(at, place);
+    this.#ring.set(at + 1, subIndex);
+    this.#heap.pin(place);
+    this.#count++;
+    this.#sizeBytes += this.#sizeOf(place);
+    while (this.#sizeBytes > HISTORY_BYTES_MAX && this.#count > 1) this.#dropFirst();
+  }
+
+  /** Drops up to `limit` of the oldest events, until the rest take at most `sizeBytes`. */
+  trim(sizeBytes: number, limit: number): void {
+    for (let i = 0; i < limit && this.#count > 0 && this.#sizeBytes > sizeBytes; i++) {
+      this.#dropFirst();
+    }
+    if (this.#count > 0) return;
+    // A ring that has wrapped around takes 512 KiB even when empty, so it is released.
+    this.#ring = new SharedWords();
+    this.#first = 0;
+  }
+
+  #sizeOf(place: Place): number {
+    const page = this.#heap.pageOf(place);
+    const at = this.#heap.offsetOf(place);
+    const value = page.removal(at) === undefined ? page.storedLength(page.valueAt(at)) : 0;
+    return EVENT_OVERHEAD_BYTES + page.keyLength(at) + value;
+  }
+
+  #dropFirst(): void {
+    const place = this.#placeOf(0);
+    this.#floorRevision = this.#revisionOf(0);
+    this.#floorSubIndex = this.#subIndexOf(0);
+    this.#sizeBytes -= this.#sizeOf(place);
+    this.#first = (this.#first + 1) % HISTORY_EVENTS_MAX;
+    this.#count--;
+    this.#heap.unpin(place);
+  }
+
+  /** Returns the record address of the event at index `i`, where 0 is the oldest. */
+  #placeOf(i: number): Place {
+    return this.#ring.get(2 * ((this.#first + i) % HISTORY_EVENTS_MAX));
+  }
+
+  #subIndexOf(i: number): number {
+    return this.#ring.get(2 * ((this.#first + i) % HISTORY_EVENTS_MAX) + 1);
+  }
+
+  #revisionOf(i: number): Revision {
+    const place = this.#placeOf(i);
+    return this.#heap.pageOf(place).revision(this.#heap.offsetOf(place));
+  }
+
+  /** Yields all retained changes, oldest first. */
+  *changes(): Generator<{ readonly place: Place; readonly subIndex: number }> {
+    for (let i = 0; i < this.#count; i++) {
+      yield { place: this.#placeOf(i), subIndex: this.#subIndexOf(i) };
+    }
+  }
+
+  /** Decodes the change at the address `place` into a watch event. */
+  eventAt(place: Place, subIndex: number): WatchEvent {
+    const page = this.#heap.pageOf(place);
+    const at = this.#heap.offsetOf(place);
+    const removed = page.removal(at);
+    if (removed !== undefined) {
+      return { revision: page.revision(at), subIndex, kind: removed, key: page.key(at) };
+    }
+    const { key, value, contentType, revision, createRevision, expiresAtMs } = this.#heap.record(
+      place,
+    );
+    return {
+      revision,
+      subIndex,
+      kind: "put",
+      key,
+      value,
+      contentType,
+      createRevision,
+      expiresAtMs,
+    };
+  }
+
+  /**
+   * Returns the events after `position` that match `filter`, oldest first and within `bounds`.
+   * Returns undefined if any event after `position` was dropped, whether or not it matched.
+   */
+  read(
+    position: WatchPosition,
+    filter: WatchFilter,
+    bounds: HistoryBounds,
+  ): HistoryPiece | undefined {
+    const { revision, subIndex } = position;
+    if (
+      revision < this.#floorRevision ||
+      (revision === this.#floorRevision && subIndex < this.#floorSubIndex)
+    ) return undefined;
+    const events: WatchEvent[] = [];
+    let examined = 0;
+    let sizeBytes = 0;
+    let resume = position;
+    for (let i = this.#firstAfter(position); i < this.#count; i++) {
+      if (
+        events.length >= bounds.eventsMax || examined >= bounds.examinedMax ||
+        sizeBytes >= bounds.sizeBytesMax
+      ) return { events, resume };
+      examined++;
+      resume = { revision: this.#revisionOf(i), subIndex: this.#subIndexOf(i) };
+      const place = this.#placeOf(i);
+      const key = this.#heap.pageOf(place).key(this.#heap.offsetOf(place));
+      if (!wants(filter, key)) continue;
+      const event = this.eventAt(place, resume.subIndex);
+      events.push(event);
+      sizeBytes += key.length + storedLength(event.value ?? "");
+    }
+    return { events, resume: undefined };
+  }
+
+  /**
+   * Returns whether any of `keys` may have changed after `revision`. Conservatively returns true if
+   * the history does not reach back that far, or has too many events to examine.
+   */
+  mayHaveChanged(keys: ReadonlySet<Key>, revision: Revision): boolean {
+    if (revision < this.#floorRevision) return true;
+    const first = this.#firstAfter({ revision, subIndex: WHOLE_REVISION });
+    if (this.#count - first > WATCH_EXAMINED_MAX) return true;
+    for (let i = first; i < this.#count; i++) {
+      const place = this.#placeOf(i);
+      if (keys.has(this.#heap.pageOf(place).key(this.#heap.offsetOf(place)))) return true;
+    }
+    return false;
+  }
+
+  /**
+   * Returns whether `key` may have been put after `revision`, which includes too short a history.
+   */
+  mayHavePut(key: Key, revision: Revision): boolean {
+    if (revision < this.#floorRevision) return true;
+    for (
+      let i = this.#firstAfter({ revision, subIndex: WHOLE_REVISION });
+      i < this.#count;
+      i++
+    ) {
+      const place = this.#placeOf(i);
+      const page = this.#heap.pageOf(place);
+      const at = this.#heap.offsetOf(place);
+      // This loop may scan the entire history. Comparing lengths first avoids decoding most keys.
+      if (page.keyLength(at) !== key.length || page.removal(at) !== undefined) continue;
+      if (page.key(at) === key) return true;
+    }
+    return false;
+  }
+
+  /** Returns whether `key` changes again after `position` within the same revision. */
+  changesAgain(key: Key, position: WatchPosition): boolean {
+    for (let i = this.#firstAfter(position); i < this.#count; i++) {
+      if (this.#revisionOf(i) !== position.revision) return false;
+      const place = this.#placeOf(i);
+      if (this.#heap.pageOf(place).key(this.#heap.offsetOf(place)) === key) return true;
+    }
+    return false;
+  }
+
+  /** Returns the index of the first event after `position`, or `#count` if there is none. */
+  #firstAfter({ revision, subIndex }: WatchPosition): number {
+    let low = 0;
+    let high = this.#count;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      const found = this.#revisionOf(middle);
+      if (found > revision || (found === revision && this.#subIndexOf(middle) > subIndex)) {
+        high = middle;
+      } else low = middle + 1;
+    }
+    return low;
+  }
+}

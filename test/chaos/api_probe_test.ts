@@ -1,0 +1,43 @@
+// Tests of feature detection and of the workload selection that depends on it.
+
+import { assertEquals } from "@std/assert";
+import { offersOf } from "../../chaos/api_probe.ts";
+import type { System } from "../../chaos/types.ts";
+import { revealing } from "../../chaos/workloads/mod.ts";
+
+/** Returns the handler of an in-memory store that either enforces or ignores conditions. */
+function store(hasConditions: boolean) {
+  const keys = new Map<string, { readonly value: unknown; readonly revision: number }>();
+  let last = 0;
+  return async (request: Request): Promise<Response> => {
+    const { pathname } = new URL(request.url);
+    if (!pathname.startsWith("/key/")) return new Response(null, { status: 404 });
+    const one = keys.get(pathname);
+    if (request.method === "GET") return Response.json(one ?? {}, { status: one ? 200 : 404 });
+    const match = request.headers.get("If-Match");
+    const isOff = match !== null && match !== `"${one?.revision}"` ||
+      request.headers.has("If-None-Match") && one !== undefined;
+    if (hasConditions && isOff) return Response.json({}, { status: 412 });
+    if (request.method === "DELETE") {
+      return new Response(null, { status: keys.delete(pathname) ? 200 : 404 });
+    }
+    keys.set(pathname, { value: await request.json(), revision: ++last });
+    return Response.json({ revision: last }, { status: one ? 200 : 201 });
+  };
+}
+
+Deno.test("probing detects a program's features, which determine its workloads", async () => {
+  for (
+    const [hasConditions, offers, workloads] of [
+      [false, ["kv"], ["register"]],
+      [true, ["kv", "conditions"], ["register", "cas-register"]],
+    ] as const
+  ) {
+    await using server = Deno.serve({ port: 0, onListen() {} }, store(hasConditions));
+    const http = `127.0.0.1:${server.addr.port}`;
+    const system = { nodes: [{ name: "n1", http }] } as unknown as System;
+    const found = await offersOf(system, "1");
+    assertEquals([found, revealing(found)], [[...offers], [...workloads]]);
+  }
+  assertEquals(revealing(["kv", "conditions", "txn"]).length, 6);
+});

@@ -1,0 +1,197 @@
+// Tests of the chaos runner's command-line parser.
+
+import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
+import { type Command, parseCommand, UsageError } from "../../chaos/cli_options.ts";
+import { commandOf, runName } from "../../chaos/options.ts";
+import { MAIN_NEMESES } from "../../chaos/nemeses/mod.ts";
+import { TRAITS } from "../../chaos/systems/capabilities.ts";
+import { WORKLOADS } from "../../chaos/workloads/mod.ts";
+
+function runsOf(line: string): Command & { kind: "runs" } {
+  const command = parseCommand(line.split(" ").filter((word) => word !== ""), () => 77);
+  assert(command.kind === "runs");
+  return command;
+}
+
+Deno.test("parseCommand() plans one run by default", () => {
+  const { runs, seed } = runsOf("");
+  assertEquals(seed, 77);
+  assertEquals(runs.length, 1);
+  const { system, workload, nemeses, nodes, timeLimitMs } = runs[0]!;
+  assertEquals([system, workload, nodes, timeLimitMs], ["pontoon", "register", 3, 10_000]);
+  assertEquals(nemeses, ["kill", "partition"]);
+});
+
+Deno.test("a cmd: program defaults to a series of short runs that stops at the first violation", () => {
+  const { runs, untilFound, byOffers } = parseCommand(
+    ["--system", "cmd:./store {port}"],
+    () => 1,
+  ) as
+    & Command
+    & { kind: "runs" };
+  assert(untilFound && byOffers);
+  assertEquals(
+    runs.map(({ nemeses }) => nemeses.join("+")).join(),
+    "slow,kill,partition-leader,kill+partition,kill+slow,pause+partition",
+  );
+  // With startup and checking, the series takes about a minute.
+  assert(runs.reduce((sum, { timeLimitMs }) => sum + timeLimitMs, 0) <= 45_000);
+  assertEquals(runsOf("--system deno-kv").runs.map(({ nemeses }) => nemeses), [["kill"]]);
+  const one = parseCommand(["--system", "cmd:./store {port}", "--nodes", "1"], () => 1);
+  assertEquals((one as Command & { kind: "runs" }).runs.map(({ nemeses }) => nemeses), [["kill"]]);
+});
+
+Deno.test("command lines from the Maelstrom tutorial are accepted unchanged", () => {
+  const line = "test -w broadcast --bin ./node --node-count 5 --time-limit 20 --rate 0.5 " +
+    "--nemesis partition --nemesis-interval 3 --test-count 2 --log-stderr";
+  const { runs } = runsOf(line);
+  assertEquals(runs.length, 2);
+  const { rate, workload, maelstrom, timeLimitMs } = runs[0]!;
+  assertEquals([rate, workload, timeLimitMs], [0.5, "broadcast", 20_000]);
+  assertEquals([maelstrom!.faultIntervalMs, maelstrom!.showsLogs], [3000, true]);
+  for (
+    const line of [
+      "-w echo --bin demo/ruby/echo.rb --nodes n1 --time-limit 10 --log-stderr",
+      "-w unique-ids --bin ~/go/bin/maelstrom-unique-ids --time-limit 30 --rate 1000 --node-count 3 " +
+      "--availability total --nemesis partition",
+      "-w broadcast --bin broadcast.rb --time-limit 20 --rate 100 --node-count 25 --topology tree4 " +
+      "--latency 100 --latency-dist exponential",
+      "-w g-set --bin g_set.rb",
+      "-w pn-counter --bin counter.rb --time-limit 30 --rate 10 --nemesis partition",
+      "-w kafka --bin ./maelstrom-kafka --node-count 2 --concurrency 2n --time-limit 20 --rate 1000",
+      "-w lin-kv --bin raft.rb --node-count 3 --concurrency 4n --rate 0 --time-limit 60 " +
+      "--nemesis partition --nemesis-interval 10 --test-count 10",
+      "-w txn-rw-register --bin ./txn --node-count 1 --time-limit 20 --rate 1000 --concurrency 2n " +
+      "--consistency-models read-uncommitted --availability total",
+    ]
+  ) assert(runsOf(`test ${line}`).runs.length > 0, line);
+});
+
+Deno.test("in Maelstrom syntax, a nemesis list is one run and positional arguments go to the node", () => {
+  const { runs } = runsOf("test --bin ./node --nemesis kill,partition -- --verbose 3");
+  assertEquals(runs.map(({ nemeses }) => nemeses), [["kill", "partition"]]);
+  assertEquals(runs[0]!.system, "maelstrom:./node --verbose 3");
+  assertThrows(() => runsOf("test --bin ./node –-nemesis partition"), UsageError, "–-nemesis");
+});
+
+Deno.test("parseCommand() plans a run per workload and nemesis, and + combines nemeses", () => {
+  const { runs } = runsOf("--workload register,bank --nemesis none,kill+pause --runs 2 --seed 5");
+  assertEquals(
+    runs.map(({ workload, nemeses, seed }) => `${workload} ${nemeses.join("+")} ${seed}`),
+    [
+      ...["register  5", "register  6", "register kill+pause 7", "register kill+pause 8"],
+      ...["bank  9", "bank  10", "bank kill+pause 11", "bank kill+pause 12"],
+    ],
+  );
+});
+
+Deno.test('parseCommand() expands "each" to all workloads and nemeses', () => {
+  const { runs } = runsOf("--workload each --nemesis each");
+  const proxied = MAIN_NEMESES.filter(({ needs }) => !needs.includes("packet-loss"));
+  const { features } = TRAITS.pontoon;
+  const own = WORKLOADS.filter(({ needs }) =>
+    needs.every((need) => (features as readonly string[]).includes(need))
+  );
+  assertEquals(runs.length, own.length * proxied.length);
+});
+
+Deno.test('"each" selects only the workloads and nemeses that the system supports', () => {
+  const plan = (system: string) => {
+    const { runs } = runsOf(`--system ${system} --workload each --nemesis each`);
+    return [
+      new Set(runs.map(({ workload }) => workload)),
+      new Set(runs.flatMap((run) => run.nemeses)),
+    ];
+  };
+  const [workloads, nemeses] = plan("pontoon-redis");
+  assertEquals([...workloads!], ["register", "counter", "queue"]);
+  assert(nemeses!.has("restart") && !nemeses!.has("membership"));
+  const [, ofOne] = plan("deno-kv");
+  assert(ofOne!.has("kill") && !ofOne!.has("partition") && !ofOne!.has("restart"));
+  const [, ofMessages] = plan("maelstrom:./node");
+  assert(ofMessages!.has("partition") && !ofMessages!.has("kill"));
+});
+
+Deno.test("--fault defines a nemesis, which is the default if --nemesis is absent", () => {
+  const fault = "mess: touch x / rm x";
+  const plan = (...more: string[]) => {
+    const command = parseCommand(["--system", "etcd", "--fault", fault, ...more], () => 77);
+    return (command as Command & { kind: "runs" }).runs[0]!;
+  };
+  assertEquals([plan().nemeses, plan().faults], [["mess"], [fault]]);
+  assertEquals(plan("--nemesis", "kill+mess").nemeses, ["kill", "mess"]);
+  assertStringIncludes(commandOf(plan()), `--fault '${fault}' --nemesis mess`);
+  assertThrows(
+    () => plan("--fault", "kill: a / b"),
+    UsageError,
+    "a nemesis named kill already exists",
+  );
+});
+
+Deno.test("parseCommand() parses durations with units", () => {
+  for (const [text, ms] of [["60s", 60_000], ["500ms", 500], ["2m", 120_000], ["7", 7000]]) {
+    assertEquals(runsOf(`--time-limit ${text}`).runs[0]!.timeLimitMs, ms);
+  }
+});
+
+Deno.test("parseCommand() rejects invalid values and names the flag", () => {
+  for (
+    const [line, words] of [
+      ["--system mysql", "--system must be one of pontoon"],
+      ["--workload none", "--workload must be one of register"],
+      ["--nemesis kil", "--nemesis must be one of all"],
+      ["--nodes 0", "--nodes must be an integer"],
+      ["--rate 1e3", "--rate must be a non-negative number"],
+      ["--time-limit soon", "--time-limit must be a duration"],
+      ["--time-limit 0s", "--time-limit must be a duration"],
+      ["--clients wild", "--clients must be one of mixed"],
+      ["--net air", "--net must be one of proxy"],
+      ["--system cmd:./store", "it has no {port}"],
+      ["--system cmd:./store>{port}", "> needs a shell"],
+      ["--system cmd:{prot}", "unknown placeholder {prot}"],
+      ["--ready /health", "--ready requires a system of the form cmd:"],
+      ["--system cmd:{port} --leader me", "--leader must be a path"],
+      ["--mutant none-such", "--mutant must be a name"],
+      ["--system etcd --mutant ack-before-fsync", "--mutant requires --system pontoon"],
+      ["--frobnicate", "--frobnicate"],
+      ["extra", "extra"],
+    ] as const
+  ) {
+    const error = assertThrows(() => runsOf(line), UsageError);
+    assert(error.message.includes(words), `${line}: ${error.message}`);
+  }
+});
+
+Deno.test("a cmd: run is named after its program, and its command survives shell quoting", () => {
+  const system = "cmd:X='1 2' python3 '/a b/it is.py' {port} --data {data}";
+  const args = ["--system", system, "--ready", "/up?x=1", "--nemesis", "kill"];
+  const command = parseCommand(args, () => 77) as Command & { kind: "runs" };
+  const [options] = command.runs;
+  assertEquals([options!.system, options!.ready], [system, "/up?x=1"]);
+  const shell = new Deno.Command("sh", {
+    args: ["-c", commandOf(options!).replace("deno task chaos", "printf '%s\\n'")],
+  });
+  const words = new TextDecoder().decode(shell.outputSync().stdout).split("\n").slice(0, -1);
+  assertEquals((parseCommand(words, () => 1) as typeof command).runs, command.runs);
+  for (
+    const [text, name] of [
+      ["cmd:./my-store --port {port}", "my-store-register-kill-77"],
+      ["cmd:PORT={port} python3 src/store.py", "python3-store.py-register-kill-77"],
+      ["cmd:java -jar x.jar {port}", "java-register-kill-77"],
+    ] as const
+  ) {
+    const { runs } = parseCommand(
+      ["--system", text, "--nemesis", "kill"],
+      () => 77,
+    ) as typeof command;
+    assertEquals(runName(runs[0]!), name);
+  }
+});
+
+Deno.test("commandOf() returns a command that plans the same run", () => {
+  const { runs } = runsOf(
+    "--mutant ack-before-fsync --workload txn --nemesis kill+slow --nodes 5 --seed 9 --time-limit 1.5s",
+  );
+  const again = commandOf(runs[0]!).replace("deno task chaos ", "");
+  assertEquals(runsOf(again).runs, runs);
+});

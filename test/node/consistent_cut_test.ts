@@ -1,0 +1,93 @@
+// Tests of the consistent-cut coordinator: validation, retries and errors.
+
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { Level } from "../../src/base/levels.ts";
+import { failure } from "../../src/node/errors.ts";
+import { type MomentParts, Moments } from "../../src/node/routing/consistent_cut.ts";
+import type { MomentLook } from "../../src/node/service.ts";
+
+/** Creates partitions 1 and 2. `between` runs between the two rounds of each attempt. */
+function rig(between: (indexes: Map<number, number>, attempt: number) => void = () => {}) {
+  const indexes = new Map([[1, 10], [2, 20]]);
+  const looks: MomentLook[] = [];
+  let nowMs = 0;
+  let attempts = 0;
+  const parts: MomentParts = {
+    clock: {
+      monotonicMs: () => nowMs,
+      setTimer: (delayMs, callback) => {
+        nowMs += delayMs;
+        queueMicrotask(callback);
+        return { cancel: () => {} };
+      },
+    },
+    random: { float: () => 0.5 },
+    nodeId: "a",
+    bootNonce: 1,
+    service: { levelOf: () => Level.Moments },
+    router: {
+      read: (_kind, partition, look) => {
+        if (look.since !== undefined && looks.at(-1)!.since === undefined) {
+          between(indexes, ++attempts);
+        }
+        looks.push(look);
+        const appliedIndex = indexes.get(partition)!;
+        const isStill = look.since === undefined || look.since === appliedIndex;
+        return Promise.resolve({ ok: true, appliedIndex, timeMs: 5, isStill });
+      },
+    },
+  };
+  const find = async (changed: Partial<MomentParts> = {}) => {
+    const moments = new Moments({ ...parts, ...changed });
+    const found = await moments.find([1, 2], false, { forward: "forward", timeoutMs: 2000 });
+    return found.ok ? [...found.partitions].map(([, { appliedIndex }]) => appliedIndex) : found;
+  };
+  return { looks, find };
+}
+
+Deno.test("a cut is retried until no partition changes between the two rounds", async () => {
+  const { looks, find } = rig((indexes, attempt) => {
+    if (attempt < 3) indexes.set(attempt, 30 + attempt);
+  });
+  assertEquals(await find(), [31, 32]);
+  assertEquals(new Set(looks.map(({ id }) => id)).size, 3, "each attempt has a unique ID");
+  const holds = looks.filter(({ since }) => since === undefined).map(({ holdMs }) => holdMs);
+  assertEquals(holds, [100, 100, 200, 200, 400, 400]);
+});
+
+Deno.test("a cut fails and names the partitions that keep changing", async () => {
+  const { find } = rig((indexes) => void indexes.set(2, indexes.get(2)! + 1));
+  const found = await find();
+  assert(!Array.isArray(found));
+  assertEquals([found.code, found.outcome], ["unavailable", "none"]);
+  assertStringIncludes(found.detail, "in partition 2");
+});
+
+Deno.test("a cut fails immediately without a leader or below its feature level", async () => {
+  const { looks, find } = rig();
+  const lost = failure("no-leader", "none", "no leader");
+  assertEquals(await find({ router: { read: () => Promise.resolve(lost) } }), lost);
+  const older = await find({ service: { levelOf: () => Level.LongValues } });
+  assert(!Array.isArray(older));
+  assertEquals([older.code, looks.length], ["feature-level", 0]);
+});
+
+Deno.test("each failed attempt at a snapshot releases the views that it took", async () => {
+  const attempts = new Set<string>();
+  const released: string[] = [];
+  const moments = new Moments({
+    clock: { monotonicMs: () => 0, setTimer: (_, callback) => void queueMicrotask(callback) },
+    random: { float: () => 0.5 },
+    nodeId: "a",
+    bootNonce: 1,
+    service: { levelOf: () => Level.Moments, releaseMoment: (name) => released.push(name) },
+    router: {
+      read: (_kind, partition, { id }) => {
+        const isStill = attempts.add(id).size > 2 || partition === 1;
+        return Promise.resolve({ ok: true, appliedIndex: 1, timeMs: 5, isStill });
+      },
+    },
+  });
+  const found = await moments.find([1, 2], true, { forward: "forward", timeoutMs: 2000 });
+  assertEquals([...released, found.id], [...attempts]);
+});

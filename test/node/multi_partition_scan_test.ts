@@ -1,0 +1,212 @@
+// Tests of multi-partition scans: one request per node, and the same records despite leader
+// changes, older nodes and locks.
+
+import { assert, assertEquals } from "@std/assert";
+import { Level } from "../../src/base/levels.ts";
+import { ScanMerge } from "../../src/http/scan/scan_merge.ts";
+import { openRequest } from "../../src/node/peer_codec.ts";
+import type { HostedData } from "../../src/node/hosting/hosted_replica.ts";
+import {
+  encodeJointAnswer,
+  encodePageAnswer,
+  readJointRequest,
+} from "../../src/node/page_codec.ts";
+import {
+  type JointParts,
+  readHere,
+  scanPages,
+} from "../../src/node/routing/multi_partition_scan.ts";
+import type { RangeRest } from "../../src/node/service.ts";
+import { pageAfter, type PageQuery, txnLimits } from "../../src/store/mod.ts";
+import { SeededRandom } from "../sim/random.ts";
+import { Driver, put, testSeed } from "../store/support.ts";
+
+const OPTIONS = { forward: "forward", timeoutMs: 1000 } as const;
+const ALL: PageQuery = {
+  start: "",
+  end: undefined,
+  reverse: false,
+  want: "records",
+  limit: 1000,
+  sizeBytesMax: 1e6,
+};
+
+/** A set of partitions and the nodes that lead them. Node 0 runs the scan. */
+class Rig {
+  readonly drivers: Driver[];
+  /** The leader's node, by partition. */
+  readonly leaders: number[];
+  /** Stale entries in node 0's leader cache. */
+  readonly believed = new Map<number, number>();
+  readonly versions = new Map<string, number>();
+  /** The partitions of each request sent to another node. */
+  readonly requests: (readonly number[])[] = [];
+  /** Number of records received from other nodes. */
+  received = 0;
+
+  constructor(partitions: number, nodes: number) {
+    this.drivers = Array.from({ length: partitions }, () => new Driver(Level.Transactions));
+    this.leaders = this.drivers.map((_, i) => i % nodes);
+  }
+
+  #ledBy(node: number): (partition: number) => HostedData | undefined {
+    return (partition) => {
+      const { store, index, timeMs } = this.drivers[partition];
+      const isLed = this.leaders[partition] === node;
+      const read = (_: number, settle: (outcome: string) => void) =>
+        settle(isLed ? "ready" : "not-leader");
+      const replica = { serving: true, appliedIndex: index, read };
+      return { partition, replica, data: { store, shownTimeMs: timeMs } } as unknown as HostedData;
+    };
+  }
+
+  parts(): JointParts {
+    return {
+      clock: { monotonicMs: () => 0 } as JointParts["clock"],
+      hosted: this.#ledBy(0),
+      staleReads: { within: () => undefined },
+      topology: { map: { members: [] } },
+      leaders: {
+        route: (partition) => {
+          const leader = this.believed.get(partition) ?? this.leaders[partition];
+          return leader === 0
+            ? { kind: "local", partition: this.#ledBy(0)(partition)!.data }
+            : { kind: "remote", nodeId: `n${leader}`, http: "x" };
+        },
+      },
+      transport: {
+        versionOf: (nodeId) => this.versions.get(nodeId) ?? Level.JointPages,
+        request: async (nodeId, body) => {
+          const { partitions, query } = readJointRequest(openRequest(body).reader);
+          this.requests.push(partitions);
+          const page = await readHere(this.#ledBy(Number(nodeId.slice(1))), partitions, query, 0);
+          this.received += page?.records.length ?? 0;
+          const answer = page === undefined
+            ? encodePageAnswer({ ok: false, code: "not-leader", outcome: "none", detail: "" })
+            : encodeJointAnswer(page);
+          return { kind: "answered", body: answer };
+        },
+      },
+      router: {
+        read: (_kind, partition, query) => {
+          if (this.leaders[partition] !== 0) this.requests.push([partition]);
+          const { store, index: appliedIndex, timeMs } = this.drivers[partition];
+          // The router waits out locks, so it sees the page without them.
+          const page = store.page(query, "pass");
+          return Promise.resolve({ ok: true, partition, appliedIndex, timeMs, ...page });
+        },
+      },
+    };
+  }
+
+  merge(query: PageQuery): ScanMerge {
+    const partitions = this.drivers.map((_, partition) => partition);
+    return new ScanMerge(partitions, query.reverse, ({ partitions: some, after }: RangeRest) => {
+      const rest = after === undefined ? query : pageAfter(query, after);
+      return scanPages(this.parts(), some, () => rest, undefined, OPTIONS);
+    });
+  }
+}
+
+function lockKey(driver: Driver, key: string): void {
+  const then = [put(key) as never];
+  driver.apply({
+    kind: "prepare",
+    attempt: { node: "a", boot: 1, number: 1 },
+    participants: [1, 2],
+    txn: { kind: "txn", compares: [], then, else: [], limits: txnLimits() },
+  });
+}
+
+Deno.test("each node gets one request for all its partitions, and returns at most the page limit", async () => {
+  for (const partitions of [8, 64, 300]) {
+    const rig = new Rig(partitions, 3);
+    for (let i = 0; i < 100; i++) rig.drivers[i % partitions].put(`k${10_000 + i}`);
+    const merge = rig.merge({ ...ALL, limit: 10 });
+    assertEquals(await merge.fill(), undefined);
+    const taken = merge.take(10, 1e6).map(({ record }) => record.key);
+    assertEquals(taken, Array.from({ length: 10 }, (_, i) => `k${10_000 + i}`));
+    assertEquals([rig.requests.length, rig.received], [2, 20], `${partitions} partitions`);
+    assertEquals(merge.applied.size, partitions);
+  }
+});
+
+Deno.test("a scan returns every record once and in order despite leader changes, older nodes and locks", async () => {
+  const seed = testSeed();
+  const random = new SeededRandom(seed);
+  for (let round = 0; round < 60; round++) {
+    const rig = new Rig(1 + random.int(12), 4);
+    const values = new Map<string, string>();
+    for (let i = random.int(200); i > 0; i--) {
+      const key = `${random.int(500)}`;
+      const driver = rig.drivers[Number(key) % rig.drivers.length];
+      const isShort = random.int(8) === 0;
+      driver.put(key, `v${i}`, isShort ? { ttlMs: 5 } : {});
+      if (isShort) values.delete(key);
+      else values.set(key, `v${i}`);
+    }
+    for (const [i, driver] of rig.drivers.entries()) {
+      driver.advance(100 + i);
+      if (random.int(3) === 0) lockKey(driver, `${random.int(500)}`);
+    }
+    if (random.int(3) === 0) rig.versions.set("n2", Level.LongValues);
+    const reverse = random.int(2) === 0;
+    const want = random.int(3) === 0 ? "keys" : "records";
+    const limit = 1 + random.int(20);
+    const merge = rig.merge({ ...ALL, reverse, want, limit });
+    const found: string[] = [];
+    while (await merge.fill() === undefined && !merge.done) {
+      for (const { record, timeMs } of merge.take(7, 1e6)) {
+        found.push(record.key);
+        assertEquals(record.value, want === "keys" ? "" : values.get(record.key));
+        assertEquals(timeMs, 100 + Number(record.key) % rig.drivers.length);
+      }
+      // A leader changes, and node 0's cache may be stale.
+      const moved = random.int(rig.drivers.length);
+      if (random.int(2) === 0) rig.believed.set(moved, rig.leaders[moved]);
+      else rig.believed.delete(moved);
+      rig.leaders[moved] = random.int(4);
+    }
+    const sorted = [...values.keys()].sort();
+    assertEquals(found, reverse ? sorted.reverse() : sorted, `seed ${seed}, round ${round}`);
+  }
+});
+
+Deno.test("a partition whose leader changed or whose first key is locked is read individually", async () => {
+  const rig = new Rig(9, 3);
+  for (const [i, driver] of rig.drivers.entries()) driver.put(`k${i}`);
+  rig.believed.set(4, 1);
+  rig.leaders[4] = 2;
+  lockKey(rig.drivers[5], "a");
+  const { pages, failures } = await scanPages(
+    rig.parts(),
+    rig.drivers.keys().toArray(),
+    () => ALL,
+    undefined,
+    OPTIONS,
+  );
+  assertEquals(failures.size, 0);
+  assertEquals(rig.requests, [[1, 4, 7], [2, 5, 8], [4], [5]]);
+  const keys = pages.flatMap(({ records }) => records.map(({ key }) => key));
+  assertEquals(keys.sort(), rig.drivers.map((_, i) => `k${i}`));
+});
+
+Deno.test("a count resumes after each page in the remaining partitions", async () => {
+  const rig = new Rig(6, 2);
+  for (let i = 0; i < 60; i++) rig.drivers[i % 6].put(`k${i}`);
+  const query = { ...ALL, want: "count", limit: 7 } as const;
+  let count = 0;
+  let rounds = 0;
+  let wanted: RangeRest[] = [{ partitions: rig.drivers.keys().toArray() }];
+  for (; wanted.length > 0; rounds++) {
+    const answers = await Promise.all(wanted.map(({ partitions, after }) => {
+      const rest = after === undefined ? query : pageAfter(query, after);
+      return scanPages(rig.parts(), partitions, () => rest, undefined, OPTIONS);
+    }));
+    const pages = answers.flatMap(({ pages }) => pages);
+    count += pages.reduce((sum, page) => sum + page.count, 0);
+    wanted = pages.flatMap(({ rest }) => rest);
+  }
+  assertEquals(count, 60);
+  assert(rounds > 1);
+});

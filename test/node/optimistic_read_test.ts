@@ -1,0 +1,113 @@
+// Tests of optimistic multi-partition reads: validation, re-reads and the shared size limit.
+
+import { assert, assertEquals } from "@std/assert";
+import { Level } from "../../src/base/levels.ts";
+import { READ_SIZE_BYTES_MAX } from "../../src/base/limits.ts";
+import { type LookParts, twoLooks } from "../../src/node/routing/optimistic_read.ts";
+import type { ManyReadQuery } from "../../src/store/types.ts";
+import { Driver } from "../store/support.ts";
+
+const OPTIONS = { forward: "forward", timeoutMs: 1000 } as const;
+
+/**
+ * Creates partitions in which a key's first digit is its partition. `between` runs between each
+ * read and its validation.
+ */
+function rig(count: number, between: (drivers: Driver[], look: number) => void = () => {}) {
+  const drivers = Array.from({ length: count }, () => new Driver());
+  const reads: { partition: number; query: ManyReadQuery }[] = [];
+  let looks = 0;
+  let isBetween = false;
+  const parts: LookParts = {
+    clock: { monotonicMs: () => 0 },
+    service: {
+      partitionOf: (key) => Number(key[0]),
+      levelOf: () => Level.SnapshotReads,
+      readMany: (partition, query) => {
+        reads.push({ partition, query });
+        isBetween = true;
+        const { store, index: appliedIndex, timeMs } = drivers[partition];
+        const found = store.together(query);
+        return Promise.resolve(
+          found === undefined
+            ? { ok: false, code: "read-too-large", outcome: "none", detail: "too large" }
+            : { ok: true, partition, appliedIndex, timeMs, ...found },
+        );
+      },
+      unchanged: (partition, seen) => {
+        if (isBetween) between(drivers, looks++);
+        isBetween = false;
+        return Promise.resolve({ ok: true, unchanged: drivers[partition].store.isUnchanged(seen) });
+      },
+    },
+  };
+  const read = async (...keys: string[]) => {
+    const answer = await twoLooks(parts, keys, OPTIONS);
+    if (answer === undefined) return "restless";
+    return answer.ok ? answer.records.map((record) => record?.value) : answer.code;
+  };
+  return { drivers, parts, reads, read };
+}
+
+Deno.test("records are returned in request order, with one read per partition", async () => {
+  const { drivers, reads, read } = rig(3);
+  for (const [i, driver] of drivers.entries()) driver.put(`${i}a`, `v${i}`);
+  assertEquals(await read("2a", "0a", "1b", "1a", "0a"), ["v2", "v0", undefined, "v1", "v0"]);
+  assertEquals(reads.map(({ partition }) => partition), [0, 1, 2]);
+});
+
+Deno.test("only the partitions that changed are read again", async () => {
+  const { drivers, reads, read } = rig(2, ([, second], look) => {
+    if (look === 0) second.put("1a", "new");
+  });
+  drivers[0].put("0a", "v");
+  drivers[1].put("1a", "old");
+  assertEquals(await read("0a", "1a"), ["v", "new"]);
+  assertEquals(reads.map(({ partition }) => partition), [0, 1, 1]);
+});
+
+Deno.test("a key that is created and deleted before validation counts as a change", async () => {
+  const { drivers, reads, read } = rig(2, ([first], look) => {
+    if (look > 0) return;
+    first.put("0a", "for a moment");
+    first.apply({ kind: "delete", key: "0a" });
+  });
+  drivers[0].put("0b", "other");
+  assertEquals(await read("0a", "1a"), [undefined, undefined]);
+  assertEquals(reads.length, 3);
+});
+
+Deno.test("a key that expires before validation counts as a change, even without an event", async () => {
+  const { drivers, read } = rig(2, ([first], look) => {
+    if (look === 0) first.advance(1000);
+  });
+  drivers[0].put("0a", "short", { ttlMs: 500 });
+  drivers[1].put("1a", "v");
+  assertEquals(await read("0a", "1a"), [undefined, "v"]);
+});
+
+Deno.test("the read gives up if keys keep changing", async () => {
+  const { drivers, reads, read } = rig(2, ([first]) => void first.put("0a", "again"));
+  drivers[0].put("0a", "once");
+  assertEquals(await read("0a", "1a"), "restless");
+  assertEquals(reads.length, 4);
+});
+
+Deno.test("partitions share one size limit, however the large values are distributed", async () => {
+  const { drivers, reads, read } = rig(3);
+  const sized = (mebibytes: number) => "x".repeat(mebibytes * 1024 * 1024);
+  drivers[0].put("0a", sized(30));
+  assertEquals(await read("0a", "1a", "2a"), [sized(30), undefined, undefined]);
+  assertEquals(reads.at(-1)!.query.sizeBytesMax, READ_SIZE_BYTES_MAX);
+  drivers[1].put("1a", sized(30));
+  drivers[2].put("2a", sized(15));
+  assertEquals(await read("0a", "1a", "2a"), "read-too-large");
+});
+
+Deno.test("no request is sent below the required feature level", async () => {
+  const { parts, reads } = rig(2);
+  const older = { ...parts, service: { ...parts.service, levelOf: () => Level.Leases } };
+  const answer = await twoLooks(older, ["0a", "1a"], OPTIONS);
+  assert(answer?.ok === false);
+  assertEquals([answer.code, reads.length], ["feature-level", 0]);
+});

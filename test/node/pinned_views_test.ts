@@ -1,0 +1,93 @@
+// Tests of pinned views: they are immutable, limited in number, and expire.
+
+import { assertEquals } from "@std/assert";
+import { MOMENTS_KEPT_MAX, MOMENTS_PER_TOKEN_MAX } from "../../src/base/limits.ts";
+import { KeptMoments } from "../../src/node/hosting/pinned_views.ts";
+import { formatMomentName } from "../../src/node/cut_name.ts";
+import { Scheduler } from "../sim/clock.ts";
+import { Driver } from "../store/support.ts";
+
+const AT = { appliedIndex: 1, timeMs: 0 };
+
+function rig() {
+  const scheduler = new Scheduler();
+  const setTimer = (delayMs: number, callback: () => void) => scheduler.schedule(delayMs, callback);
+  const driver = new Driver();
+  driver.put("k", "then");
+  return { scheduler, driver, moments: new KeptMoments({ setTimer }) };
+}
+
+Deno.test("a pinned view is unaffected by later writes, and belongs to one cut and partition", () => {
+  const { driver, moments } = rig();
+  moments.keep("a", 1, driver.store, AT);
+  assertEquals(moments.get("a", 1), undefined, "the view has not been validated");
+  moments.prove("a", 1);
+  driver.put("k", "now");
+  assertEquals(moments.get("a", 1)?.store.get("k")?.value, "then");
+  assertEquals([moments.get("a", 2), moments.get("b", 1)], [undefined, undefined]);
+});
+
+Deno.test("the limit counts cuts, not their partitions", () => {
+  const { driver, moments } = rig();
+  const kept = Array.from(
+    { length: MOMENTS_KEPT_MAX + 1 },
+    (_, i) => moments.keep(`m${i}`, 1, driver.store, AT),
+  );
+  assertEquals(kept.indexOf(false), MOMENTS_KEPT_MAX);
+  assertEquals(moments.keep("m0", 2, driver.store, AT), true);
+  moments.drop("m1", 1);
+  assertEquals(moments.keep("later", 1, driver.store, AT), true);
+});
+
+Deno.test("an idle view expires, and sooner if it was never read", async () => {
+  const { scheduler, driver, moments } = rig();
+  moments.keep("a", 1, driver.store, AT);
+  moments.keep("b", 1, driver.store, AT);
+  moments.prove("a", 1);
+  moments.prove("b", 1);
+  moments.get("a", 1);
+  await scheduler.runFor(60_000);
+  assertEquals([moments.get("a", 1) !== undefined, moments.get("b", 1)], [true, undefined]);
+  await scheduler.runFor(400_000);
+  assertEquals(moments.get("a", 1), undefined);
+});
+
+const ADA = "a".repeat(16);
+const BOB = "b".repeat(16);
+
+/** Keeps, proves and reads `count` snapshots of an owner, and returns the names that were admitted. */
+function keepMany(moments: KeptMoments, driver: Driver, id: string, count: number, owner?: string) {
+  return Array.from({ length: count }, (_, i) => formatMomentName(`${id}${i}`, owner)).filter(
+    (name) => {
+      moments.keep(name, 1, driver.store, AT);
+      moments.prove(name, 1);
+      return moments.get(name, 1) !== undefined;
+    },
+  );
+}
+
+Deno.test("a new snapshot evicts the released snapshot that was read least recently", () => {
+  const { driver, moments } = rig();
+  const names = keepMany(moments, driver, "m", MOMENTS_KEPT_MAX);
+  moments.release(names[1]);
+  moments.release(names[2]);
+  moments.get(names[1], 1);
+  assertEquals(keepMany(moments, driver, "new", 1).length, 1);
+  assertEquals(names.filter((name) => moments.get(name, 1) === undefined), [names[2]]);
+  assertEquals(keepMany(moments, driver, "more", 2).length, 1);
+});
+
+Deno.test("one token can neither use up a node's snapshots nor evict those of another token", () => {
+  const { driver, moments } = rig();
+  const adas = keepMany(moments, driver, "a", MOMENTS_KEPT_MAX, ADA);
+  assertEquals(adas.length, MOMENTS_PER_TOKEN_MAX);
+  const bobs = keepMany(moments, driver, "b", MOMENTS_PER_TOKEN_MAX, BOB);
+  assertEquals(bobs.length, MOMENTS_PER_TOKEN_MAX);
+  for (const name of bobs) moments.release(name);
+  assertEquals(keepMany(moments, driver, "full", 1, ADA), []);
+  moments.release(adas[0]);
+  for (let i = 0; i < 2 * MOMENTS_KEPT_MAX; i++) {
+    moments.release(keepMany(moments, driver, `churn${i}-`, 1, ADA)[0]);
+  }
+  assertEquals(bobs.filter((name) => moments.get(name, 1) === undefined), []);
+});

@@ -1,0 +1,113 @@
+// Tests of the response memory budget: per-client shares, queuing, and aborting unread responses.
+
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import {
+  ANSWER_STALLED_MS_MAX,
+  ANSWER_YIELDS_MS,
+  ANSWERS_WAITING_MAX,
+} from "../../src/base/limits.ts";
+import { Answers, type Client, LongAnswer } from "../../src/node/response_budget.ts";
+import { Incarnation, Scheduler, SimClock } from "../sim/clock.ts";
+
+const MAX = 1000;
+
+function client(name: string): Client & { leave(): void } {
+  const going = new AbortController();
+  const { signal } = going;
+  return {
+    name,
+    signal,
+    leave: () => going.abort(),
+    get hasGone() {
+      return signal.aborted;
+    },
+  };
+}
+
+function rig() {
+  const scheduler = new Scheduler();
+  const answers = new Answers(new SimClock(new Incarnation(scheduler, "n1")), MAX);
+  const begin = (who: Client, size: number) => {
+    const answer = answers.begin(who, size, 1000);
+    assert(answer instanceof LongAnswer, `${who.name} has to wait`);
+    return answer;
+  };
+  return { scheduler, answers, begin };
+}
+
+/** Yields chunks indefinitely. */
+function* endless(): Generator<string, string> {
+  for (;;) yield "chunk";
+}
+
+Deno.test("a client may use half of the budget, and a queued response starts when memory is freed", async () => {
+  const { answers, begin } = rig();
+  const [a, b, c] = ["a", "b", "c"].map(client);
+  const first = begin(a, 500);
+  const own = answers.begin(a, 1, 1000);
+  begin(b, 300);
+  const larger = answers.begin(c, 300, 1000);
+  assertEquals(answers.sizeBytes, 800);
+  begin(c, 200);
+  first.shrink(400);
+  assert(await own instanceof LongAnswer);
+  first.end();
+  first.end();
+  assert(await larger instanceof LongAnswer);
+  assertEquals(answers.sizeBytes, 801);
+});
+
+Deno.test("a reservation fails on timeout, on disconnect, and when the queue is full", async () => {
+  const { scheduler, answers, begin } = rig();
+  const a = client("a");
+  begin(a, 500);
+  const gone = client("a");
+  const waits = [answers.begin(a, 1, 1000), answers.begin(gone, 1, 5000)];
+  for (let i = waits.length; i < ANSWERS_WAITING_MAX; i++) waits.push(answers.begin(a, 1, 1000));
+  assertEquals(await answers.begin(a, 1, 1000), undefined);
+  await scheduler.runFor(1001);
+  assertEquals(await waits[0], undefined);
+  gone.leave();
+  assertEquals(await waits[1], undefined);
+});
+
+Deno.test("an unread response is aborted after a timeout, or earlier if another needs its memory", async () => {
+  const { scheduler, answers, begin } = rig();
+  const read = begin(client("a"), 400).stream(endless()).getReader();
+  const unread = begin(client("b"), 400).stream(endless()).getReader();
+  await unread.read();
+  await scheduler.runFor(ANSWER_YIELDS_MS - 10);
+  await read.read();
+  const waiting = answers.begin(client("c"), 400, 2000);
+  assertEquals(answers.sizeBytes, 800);
+  await scheduler.runFor(1500);
+  assert(await waiting instanceof LongAnswer);
+  await assertRejects(() => unread.read(), Error, "is not reading");
+  await scheduler.runFor(ANSWER_STALLED_MS_MAX - 3000);
+  await read.read();
+  await scheduler.runFor(ANSWER_STALLED_MS_MAX + 2000);
+  await assertRejects(() => read.read(), Error, "is not reading");
+  assertEquals(answers.sizeBytes, 400);
+});
+
+Deno.test("no more chunks are produced after the client disconnects", async () => {
+  const { answers, begin } = rig();
+  let made = 0;
+  const answer = begin(client("a"), 10);
+  const chunks = (function* () {
+    for (;;) yield String(++made);
+  })() as Generator<string, string>;
+  const reader = answer.stream(chunks).getReader();
+  await reader.read();
+  await reader.cancel();
+  assertEquals([made, answers.sizeBytes, answer.signal.aborted], [1, 0, true]);
+});
+
+Deno.test("a single-chunk response is not streamed, and an error in the first chunk reaches the caller", async () => {
+  const { answers, begin } = rig();
+  const one = { next: () => ({ done: true, value: "all" }) };
+  assertEquals(await begin(client("a"), 10).body(one), "all");
+  const broken = { next: () => Promise.reject(new RangeError("no")) };
+  await assertRejects(() => begin(client("a"), 10).body(broken), RangeError);
+  assertEquals(answers.sizeBytes, 0);
+});

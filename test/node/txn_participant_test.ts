@@ -1,0 +1,126 @@
+// Tests of wait-die on a 2PC participant: in a lock conflict, an older transaction waits and a
+// younger one is rejected.
+
+import { assertEquals } from "@std/assert";
+import { Level } from "../../src/base/levels.ts";
+import { busy } from "../../src/node/errors.ts";
+import { Ballot } from "../../src/node/hosting/txn_participant.ts";
+import { LockGate } from "../../src/node/hosting/txn_lock_gate.ts";
+import { encodeEnvelope, stampEnvelope } from "../../src/store/mod.ts";
+import { Scheduler } from "../sim/clock.ts";
+import { Driver, put } from "../store/support.ts";
+
+function rig() {
+  const scheduler = new Scheduler();
+  const driver = new Driver(Level.Transactions);
+  const standstill = { isOn: false };
+  const replica = { appliedIndex: 0, appliedTerm: 1, term: 1, core: { lastIndex: 0 } };
+  const ballot = new Ballot({
+    clock: {
+      monotonicMs: () => scheduler.nowMs,
+      setTimer: (delayMs, callback) => scheduler.schedule(delayMs, callback),
+    },
+    store: driver.store,
+    gate: new LockGate(replica, driver.store),
+    standstill,
+    refusal: () => undefined,
+    propose: (envelope, _, settle) => {
+      stampEnvelope(envelope, scheduler.nowMs);
+      const result = driver.store.apply(++driver.index, envelope, driver.term);
+      settle({ kind: "applied", index: 1, result });
+    },
+    answerOf: (applied) =>
+      applied.result.kind === "busy"
+        ? busy(applied.result.keys)
+        : { ok: true, partition: 1, applied },
+  });
+  const told = [];
+  const attemptOf = (name) => ({ node: name, boot: 1, number: 1 });
+  const vote = (name, ageMs, ...keys) => {
+    const limits = { workSizeBytesMax: 1e6, answerSizeBytesMax: 1e6, keptSizeBytesMax: 1e6 };
+    const txn = { kind: "txn", compares: [], then: keys.map((key) => put(key, name)), else: [] };
+    const command = {
+      kind: "prepare",
+      attempt: attemptOf(name),
+      participants: [1, 2],
+      txn: { ...txn, limits },
+    };
+    ballot.vote(encodeEnvelope({ timeMs: ageMs, command }), scheduler.nowMs + 5000, (answer) => {
+      const what = answer.ok ? answer.applied.result.kind : `${answer.code} ${answer.keys}`;
+      told.push(`${name}: ${what}`);
+    });
+  };
+  const settle = (name) =>
+    driver.apply({ kind: "settle", attempt: attemptOf(name), commits: true }, scheduler.nowMs);
+  /** Votes on a prepare as a coordinator of an earlier release encodes it. */
+  const voteOnAbsence = (name, key, then) => {
+    const compares = [{ target: "absentSince", key, revision: 0 }];
+    const txn = { kind: "txn", compares, then, else: [] };
+    const command = { kind: "prepare", attempt: attemptOf(name), participants: [1, 2], txn };
+    const envelope = encodeEnvelope({ timeMs: 0, command });
+    envelope[0] = Level.Absences;
+    let told;
+    ballot.vote(envelope, scheduler.nowMs, (answer) => {
+      told = answer.ok ? answer.applied.result : answer.code;
+    });
+    return told;
+  };
+  return { scheduler, standstill, driver, vote, voteOnAbsence, settle, told };
+}
+
+Deno.test("an older transaction waits until the younger lock holder is resolved", async () => {
+  const { scheduler, vote, settle, told } = rig();
+  vote("young", 10, "x");
+  vote("old", 200, "x", "y");
+  await scheduler.runFor(100);
+  assertEquals(told, ["young: prepared"]);
+  settle("young");
+  await scheduler.runFor(2);
+  assertEquals(told, ["young: prepared", "old: prepared"]);
+});
+
+Deno.test("a younger transaction is rejected immediately, even if the older one is only waiting", async () => {
+  const { scheduler, vote, settle, told } = rig();
+  vote("first", 10, "x");
+  vote("old", 200, "x", "y");
+  vote("young", 100, "x");
+  vote("other", 100, "z");
+  settle("first");
+  // The key is unlocked, but reserved by the waiting transaction.
+  vote("again", 110, "x");
+  assertEquals(told, ["first: prepared", "young: busy x", "other: prepared", "again: busy x"]);
+  await scheduler.runFor(2);
+  assertEquals(told.at(-1), "old: prepared");
+  settle("old");
+  vote("late", 0, "x");
+  assertEquals(told.at(-1), "late: prepared");
+});
+
+Deno.test("a waiter gives up before recovery would start, and then releases its reservation", async () => {
+  const { scheduler, vote, settle, told } = rig();
+  vote("young", 10, "x");
+  vote("old", 200, "x");
+  await scheduler.runFor(700);
+  assertEquals(told, ["young: prepared", "old: busy x"]);
+  settle("young");
+  vote("next", 0, "x");
+  assertEquals(told.at(-1), "next: prepared");
+});
+
+Deno.test("a prepare is rejected while the write barrier is up", () => {
+  const { standstill, vote, told } = rig();
+  standstill.isOn = true;
+  vote("old", 1000, "x");
+  assertEquals(told, ["old: busy "]);
+});
+
+Deno.test("a leader makes the prepare of an earlier release independent of the watch history", () => {
+  const { driver, voteOnAbsence, settle } = rig();
+  assertEquals(voteOnAbsence("first", "watched", [put("x", "new")]), { kind: "prepared" });
+  driver.put("other");
+  driver.apply({ kind: "trimHistory", sizeBytes: 0, limit: 1000 });
+  assertEquals(voteOnAbsence("retry", "watched", []), "busy");
+  settle("first");
+  assertEquals(driver.store.get("x")?.value, "new");
+  assertEquals(voteOnAbsence("later", "watched", []).succeeded, false);
+});

@@ -1,0 +1,72 @@
+// Tests of the write barrier: draining, the order of queued writes, its timeout and its cooldown.
+
+import { assertEquals } from "@std/assert";
+import { Standstill } from "../../src/node/hosting/write_barrier.ts";
+import { Scheduler } from "../sim/clock.ts";
+
+function rig() {
+  const scheduler = new Scheduler();
+  const replica = { appliedIndex: 5, pendingProposals: 0, core: { lastIndex: 5 } };
+  const transactions = { preparedCount: 0 };
+  const clock = {
+    monotonicMs: () => scheduler.nowMs,
+    setTimer: (delayMs: number, callback: () => void) => scheduler.schedule(delayMs, callback),
+  };
+  const parts = { clock, replica, store: { transactions } };
+  const standstill = new Standstill(
+    parts as unknown as ConstructorParameters<typeof Standstill>[0],
+  );
+  const answers: boolean[] = [];
+  const begin = (id: string) => standstill.begin(id, 100, (isStill) => answers.push(isStill));
+  return { scheduler, replica, transactions, standstill, answers, begin };
+}
+
+Deno.test("a partition is drained once all proposals are applied and no transaction is prepared", async () => {
+  const { scheduler, replica, transactions, answers, begin } = rig();
+  replica.core.lastIndex = 6;
+  replica.pendingProposals = 1;
+  transactions.preparedCount = 1;
+  begin("a");
+  await scheduler.runFor(10);
+  replica.pendingProposals = 0;
+  await scheduler.runFor(10);
+  replica.appliedIndex = 6;
+  await scheduler.runFor(10);
+  assertEquals(answers, []);
+  transactions.preparedCount = 0;
+  await scheduler.runFor(10);
+  assertEquals(answers, [true]);
+});
+
+Deno.test("queued writes run in order when the barrier is lowered or times out", async () => {
+  const { scheduler, transactions, standstill, answers, begin } = rig();
+  const written: number[] = [];
+  begin("a");
+  standstill.hold(() => written.push(1));
+  standstill.hold(() => written.push(2));
+  standstill.end("b");
+  assertEquals([answers, written], [[true], []]);
+  standstill.end("a");
+  assertEquals([standstill.isOn, written], [false, [1, 2]]);
+  await scheduler.runFor(60);
+  transactions.preparedCount = 1;
+  begin("c");
+  standstill.hold(() => written.push(3));
+  await scheduler.runFor(99);
+  assertEquals(written, [1, 2]);
+  await scheduler.runFor(5);
+  assertEquals([answers, standstill.isOn, written], [[true, false], false, [1, 2, 3]]);
+});
+
+Deno.test("only one barrier is up at a time, with a cooldown between barriers", async () => {
+  const { scheduler, standstill, answers, begin } = rig();
+  begin("a");
+  begin("b");
+  assertEquals(answers, [true, false]);
+  standstill.end("a");
+  begin("c");
+  assertEquals(answers, [true, false, false]);
+  await scheduler.runFor(60);
+  begin("d");
+  assertEquals(answers, [true, false, false, true]);
+});

@@ -1,0 +1,179 @@
+// Tests of batched independent writes: how they are grouped, and that each gets its own result.
+
+import { assertEquals } from "@std/assert";
+import { Level } from "../../src/base/levels.ts";
+import { busy, failure, NOT_LEADER } from "../../src/node/errors.ts";
+import { ChangesProposal } from "../../src/node/hosting/batch_proposal.ts";
+import { writeEach } from "../../src/node/routing/write_batch.ts";
+import { ChangeCursor, decodeEnvelope } from "../../src/store/mod.ts";
+
+const OPTIONS = { forward: "forward", timeoutMs: 1000 };
+const SESSION = { kind: "key", key: "k", fingerprint: new Uint8Array(16) };
+
+function put(key, idempotency) {
+  const command = { kind: "put", key, value: new Uint8Array(1), contentType: "text/plain" };
+  return idempotency === undefined ? { command } : { command, idempotency };
+}
+
+/** Returns a successful response that is identified by `index`. */
+function answered(index) {
+  const applied = { result: { kind: "put", created: true, revision: index }, appliedIndex: index };
+  return { ok: true, partition: 1, applied: { ...applied, replayed: false } };
+}
+
+/** Records the writes that are sent. A key's first digit is its partition. */
+class Rig {
+  readonly runs = [];
+  readonly singles = [];
+  level = Level.ClusterMarks;
+  locked = [];
+  /** The leader's response to a batch, if overridden. */
+  outcome = undefined;
+
+  write(...keys) {
+    return this.#write(keys, false);
+  }
+
+  writeOvertaking(...keys) {
+    return this.#write(keys, true);
+  }
+
+  #write(keys, overtakes) {
+    const changes = keys.map((key) => typeof key === "string" ? put(key) : key);
+    return writeEach(
+      {
+        clock: { monotonicMs: () => 0 },
+        service: {
+          partitionOf: (key) => Number(key[0]),
+          levelOf: () => this.level,
+          write: ({ key }) => {
+            this.singles.push(key);
+            return Promise.resolve(answered(this.singles.length));
+          },
+        },
+        router: {
+          writeMany: (partition, bytes, count, isRepeatable, { tellsLocked }) => {
+            const own = [];
+            const change = new ChangeCursor(bytes);
+            while (change.next()) own.push(decodeEnvelope(change.envelope).command.key);
+            this.runs.push({ partition, keys: own, isRepeatable });
+            const done = { ok: true, count, at: (place) => answered(100 * partition + place) };
+            const locked = own.filter((key) => this.locked.includes(key));
+            if (tellsLocked && locked.length > 0) return Promise.resolve(busy(locked));
+            return Promise.resolve(this.outcome ?? done);
+          },
+        },
+        pack: (change) => change,
+        refusal: (partition) => partition === 9 ? failure("disk-full", "none", "full") : undefined,
+      },
+      changes,
+      OPTIONS,
+      overtakes,
+    );
+  }
+}
+
+const revisions = (answers) => answers.map((one) => one.ok ? one.applied.appliedIndex : one.code);
+
+Deno.test("writes are batched by partition in order, and results are returned in request order", async () => {
+  const rig = new Rig();
+  assertEquals(revisions(await rig.write("1a", "2a", "1b", "2b", "3a", "9x", "9y")), [
+    ...[100, 200, 101, 201],
+    1, // alone in its partition
+    ...["disk-full", "disk-full"],
+  ]);
+  assertEquals(rig.runs, [
+    { partition: 1, keys: ["1a", "1b"], isRepeatable: false },
+    { partition: 2, keys: ["2a", "2b"], isRepeatable: false },
+  ]);
+});
+
+Deno.test("idempotent and non-idempotent writes go in separate batches", async () => {
+  const rig = new Rig();
+  await rig.write(put("1a"), put("1b", SESSION), put("1c"), put("1d", SESSION));
+  assertEquals(rig.runs.map(({ keys, isRepeatable }) => [...keys, isRepeatable]), [
+    ["1a", "1c", false],
+    ["1b", "1d", true],
+  ]);
+});
+
+Deno.test("writes are sent individually below the feature level and while memory is full", async () => {
+  const old = new Rig();
+  old.level = Level.Commands;
+  assertEquals(revisions(await old.write("1a", "1b")), [1, 2]);
+  assertEquals(old.runs, []);
+  const full = new Rig();
+  full.outcome = failure("memory-full", "none", "full");
+  assertEquals(
+    revisions(await full.write("1a", "1b")),
+    [1, 2],
+    "deletes in the batch could succeed",
+  );
+});
+
+Deno.test("writes of a batch that were rejected with not-leader are retried individually", async () => {
+  const rig = new Rig();
+  const answers = [
+    answered(100),
+    failure("not-leader", "none", ""),
+    failure("timeout", "unknown", ""),
+  ];
+  rig.outcome = { ok: true, count: 3, at: (place) => answers[place] };
+  assertEquals(revisions(await rig.write("1a", "1b", "1c")), [100, 1, "timeout"]);
+  assertEquals(rig.singles, ["1b"]);
+});
+
+Deno.test("writes to locked keys wait separately, in order for each key", async () => {
+  const rig = new Rig();
+  rig.locked = ["1x", "1y"];
+  const answers = await rig.writeOvertaking("1a", "1x", "1b", "1y", "1x");
+  assertEquals(revisions(answers), [100, 100, 101, 1, 101]);
+  assertEquals(rig.runs.slice(1).map(({ keys }) => keys), [["1a", "1b"], ["1x", "1x"]]);
+  assertEquals(rig.singles, ["1y"]);
+  rig.runs.length = 0;
+  await rig.write("1a", "1x");
+  assertEquals(rig.runs.length, 1, "without overtaking, the batch waits as a unit");
+});
+
+/** Creates a proposal of three writes, and records its responses. */
+function proposed() {
+  const told = [];
+  const proposal = new ChangesProposal({
+    partition: 1,
+    data: new Uint8Array(),
+    count: 3,
+    shares: true,
+    deadlineMs: 0,
+    store: { timeMs: 5 },
+    settle: (answer) => told.push(answer),
+  });
+  return { proposal, told };
+}
+
+const APPLIED = { at: (place) => answered(10 + place).applied };
+
+Deno.test("a batch that spans two entries gets one response with a result per write", () => {
+  const { proposal, told } = proposed();
+  proposal.failed(2, 1, { kind: "unknown", reason: "" });
+  assertEquals(told, []);
+  proposal.applied(0, 2, APPLIED, 4, 7);
+  const [answer] = told;
+  assertEquals(revisions([0, 1, 2].map((place) => answer.at(place))), [14, 15, "timeout"]);
+  assertEquals(told.length, 1);
+});
+
+Deno.test("a batch in which every write failed gets a single failure", () => {
+  const refused = proposed();
+  refused.proposal.failed(0, 1, { kind: "none", reason: "not-leader" });
+  refused.proposal.failed(1, 2, { kind: "none", reason: "not-leader" });
+  assertEquals(refused.told, [NOT_LEADER]);
+  const doubtful = proposed();
+  doubtful.proposal.failed(0, 1, { kind: "none", reason: "superseded" });
+  doubtful.proposal.failed(1, 1, { kind: "unknown", reason: "" });
+  doubtful.proposal.failed(2, 1, { kind: "none", reason: "superseded" });
+  assertEquals(
+    doubtful.told,
+    [failure("timeout", "unknown", "")],
+    "an unknown outcome takes precedence over none",
+  );
+});

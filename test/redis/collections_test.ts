@@ -1,0 +1,241 @@
+// Tests hashes, lists, sets and sorted sets, and their storage as JSON values.
+
+import { Level } from "../../src/base/levels.ts";
+import { assertEquals, assertRejects } from "@std/assert";
+import fc from "fast-check";
+import {
+  bytesFromLatin1,
+  latin1FromBytes,
+  utf8Bytes,
+  utf8TextOrUndefined,
+} from "../../src/base/bytes.ts";
+import { ErrorReply } from "../../src/redis_data/resp/reply.ts";
+import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
+import { SortedSet } from "../../src/redis_data/sorted_set.ts";
+import { CONTENT_TYPES, decodeStructure, encodeStructure } from "../../src/redis_data/codec.ts";
+import { plainValue, wholeValue } from "../../src/store/mod.ts";
+import { testSeed } from "../support/seed.ts";
+import { TestDoor } from "./harness.ts";
+
+const text = fc.oneof(
+  fc.uint8Array({ maxLength: 12 }).map(latin1FromBytes),
+  fc.string({ unit: "binary", maxLength: 8 }).map((one) => latin1FromBytes(utf8Bytes(one))),
+);
+
+Deno.test("collections of arbitrary bytes round-trip through UTF-8 JSON", () => {
+  fc.assert(
+    fc.property(
+      fc.uniqueArray(text, { maxLength: 8 }),
+      fc.array(fc.double({ noNaN: true })),
+      (texts, scores) => {
+        const hash = new Map(texts.map((one, i) => [one, texts[texts.length - 1 - i]]));
+        const sorted = new SortedSet(
+          texts.map((member, i) => ({ member, score: scores[i] ?? -Infinity })),
+        );
+        const documents = [hash, texts, new Set(texts), sorted].map(encodeStructure);
+        for (const one of documents) {
+          const utf8 = utf8TextOrUndefined(bytesFromLatin1(one));
+          JSON.parse(utf8!);
+        }
+        assertEquals(
+          new Map([...decodeStructure("hash", documents[0])!].sort()),
+          new Map([...hash].sort()),
+        );
+        assertEquals(decodeStructure("list", documents[1]), texts);
+        assertEquals(decodeStructure("set", documents[2]), new Set(texts));
+        assertEquals(decodeStructure("zset", documents[3])!.ranked, sorted.ranked);
+      },
+    ),
+    { seed: testSeed(), numRuns: 300 },
+  );
+});
+
+Deno.test("documents written through other frontends are decoded by their collection type", () => {
+  const read = (document: string) =>
+    Object.fromEntries(decodeStructure("hash", latin1FromBytes(utf8Bytes(document))) ?? []);
+  const euro = latin1FromBytes(utf8Bytes("€"));
+  assertEquals(read('{"name":"€","age":5}'), { name: euro, age: "5" });
+  assertEquals(read(String.raw`{"name":"\u20ac","path":"C:\\u20ac"}`), {
+    name: euro,
+    path: "C:\\u20ac",
+  });
+  for (const document of ["", "[]", "5", '{"a":{}}', '{"a":null}']) {
+    assertEquals(decodeStructure("hash", document), undefined);
+  }
+  assertEquals(decodeStructure("zset", '[["a",1],["b"]]'), undefined);
+  assertEquals(decodeStructure("zset", '[["b",2],["a",1],["b",0]]')!.ranked, [
+    { member: "b", score: 0 },
+    { member: "a", score: 1 },
+  ]);
+});
+
+Deno.test("an inline collection is one value whose content type identifies its Redis type", async () => {
+  await using test = await TestDoor.open();
+  const client = await test.client();
+  await client.call("HSET", "h", "name", "ann", "city", "Köln");
+  const record = test.node.store.get("h")!;
+  assertEquals(record.contentType, CONTENT_TYPES.hash);
+  assertEquals(
+    utf8TextOrUndefined(bytesFromLatin1(plainValue(wholeValue(record.value)))),
+    '{"name":"ann","city":"Köln"}',
+  );
+  assertEquals(await client.call("HDEL", "h", "name", "city"), 2);
+  assertEquals(await client.call("EXISTS", "h"), 0);
+  await client.pipeline([["SADD", "s", "1"], ["HSET", "h", "a", "1"], ["SET", "t", "1"]]);
+  assertEquals(await client.call("SCAN", 0, "TYPE", "set"), ["0", ["s"]]);
+  const wrong = await assertRejects(() => client.call("INCR", "h"), ServerError);
+  assertEquals(wrong.message.split(" ")[0], "WRONGTYPE");
+  assertEquals(await client.call("MGET", "h", "t"), [null, "1"]);
+});
+
+Deno.test("concurrent updates to one collection are not lost", async () => {
+  await using test = await TestDoor.open();
+  const clients = await Promise.all(Array.from({ length: 20 }, () => test.client()));
+  await Promise.all(clients.map((client, i) =>
+    client.pipeline(
+      Array.from({ length: 50 }, (_, n) => [["HINCRBY", "h", "n", 1], ["RPUSH", "l", `${i}:${n}`]])
+        .flat(),
+    )
+  ));
+  assertEquals(await clients[0].call("HGET", "h", "n"), "1000");
+  const list = await clients[0].call("LRANGE", "l", 0, -1) as string[];
+  assertEquals(new Set(list).size, 1000);
+  for (let i = 0; i < clients.length; i++) {
+    const own = list.filter((one) => one.startsWith(`${i}:`));
+    assertEquals(own, Array.from({ length: 50 }, (_, n) => `${i}:${n}`));
+  }
+});
+
+Deno.test("before large collections are enabled, an oversized write fails without affecting its batch", async () => {
+  await using test = await TestDoor.open();
+  test.node.level = Level.Calls;
+  const client = await test.client();
+  const long = "x".repeat(600_000);
+  const replies = await client.pipeline([
+    ["RPUSH", "l", long],
+    ["RPUSH", "l", long],
+    ["RPUSH", "l", "short"],
+    ["HSET", "h", "a", "1"],
+  ]);
+  const shown = replies.map((reply) => reply instanceof ServerError ? reply.message : reply);
+  assertEquals(shown, [
+    1,
+    "ERR the value would exceed the cluster's size limit; nothing was done",
+    2,
+    1,
+  ]);
+});
+
+Deno.test("a transaction reads its own writes to a collection and preserves the TTL", async () => {
+  await using test = await TestDoor.open();
+  const client = await test.client();
+  await client.pipeline([["ZADD", "z", 1, "a", 2, "b"], ["EXPIRE", "z", 100], ["MULTI"]]);
+  await client.pipeline([
+    ["ZREMRANGEBYSCORE", "z", "-inf", 1],
+    ["ZCARD", "z"],
+    ["ZADD", "z", 3, "c"],
+    ["TTL", "z"],
+    ["GET", "z"],
+    ["LPUSH", "z", "x"],
+    ["ZRANGE", "z", 0, -1],
+  ]);
+  const replies = await client.call("EXEC") as unknown[];
+  const shown = replies.map((reply) => reply instanceof ServerError ? "WRONGTYPE" : reply);
+  assertEquals(shown, [1, 1, 1, 100, "WRONGTYPE", "WRONGTYPE", ["b", "c"]]);
+  assertEquals(await client.call("TTL", "z"), 100);
+});
+
+Deno.test("an internal error in one command does not fail the rest of its batch", async () => {
+  await using test = await TestDoor.open();
+  const client = await test.client();
+  const [caller] = [...test.door.clients()];
+  const draft = (tryOut: () => string) =>
+    test.door.draft(caller, test.node.partitionOf("a"), { keys: ["a"], tryOut });
+  const outcomes = await Promise.all([
+    draft(() => "before"),
+    draft(() => {
+      throw new TypeError("unforeseen");
+    }),
+    draft(() => "after"),
+    client.call("HSET", "a", "b", "c"),
+  ]);
+  assertEquals(outcomes, [
+    { ok: true, reply: "before" },
+    {
+      ok: true,
+      reply: new ErrorReply("ERR the command failed, and nothing was done: TypeError: unforeseen"),
+    },
+    { ok: true, reply: "after" },
+    1,
+  ]);
+});
+
+Deno.test("SORT orders members by value or by external keys", async () => {
+  await using test = await TestDoor.open();
+  const client = await test.client();
+  await client.pipeline([
+    ["RPUSH", "l", 3, 10, 2],
+    ["MSET", "w2", 9, "w3", 1, "name3", "three", "name10", "ten"],
+    ["HSET", "h2", "rank", 5],
+    ["HSET", "h10", "rank", -1],
+    ["SADD", "s", "b", "a", "c"],
+  ]);
+  assertEquals(await client.call("SORT", "l"), ["2", "3", "10"]);
+  assertEquals(await client.call("SORT", "l", "ALPHA", "DESC"), ["3", "2", "10"]);
+  assertEquals(await client.call("SORT", "l", "BY", "w*", "GET", "#", "GET", "name*"), [
+    ...["10", "ten"],
+    ...["3", "three"],
+    ...["2", null],
+  ]);
+  assertEquals(await client.call("SORT_RO", "l", "BY", "h*->rank", "LIMIT", 0, 2), ["10", "3"]);
+  assertEquals(await client.call("SORT", "l", "BY", "nosort", "DESC"), ["2", "10", "3"]);
+  assertEquals(await client.call("SORT", "l", "GET", "name*", "STORE", "sorted"), 3);
+  assertEquals(await client.call("LRANGE", "sorted", 0, -1), ["", "three", "ten"]);
+  assertEquals(await client.call("SORT", "none", "STORE", "sorted"), 0);
+  assertEquals(await client.call("EXISTS", "sorted"), 0);
+  const refused = await assertRejects(() => client.call("SORT", "s"), ServerError);
+  assertEquals(refused.message, "ERR One or more scores can't be converted into double");
+  assertEquals(await client.call("EVAL", "return redis.call('SORT', KEYS[1], 'ALPHA')", 1, "s"), [
+    ...["a", "b", "c"],
+  ]);
+});
+
+Deno.test("NaN, infinity and unusual number strings are handled as in Redis", async () => {
+  await using test = await TestDoor.open();
+  const client = await test.client();
+  await client.pipeline([
+    ["RPUSH", "l", "2", "\0", "1\0x"],
+    ["ZADD", "a", "1", "m", "2", "n"],
+    ["ZADD", "b", "inf", "m", "5", "n", "1", "o"],
+  ]);
+  assertEquals(await client.call("SORT", "l"), ["\0", "1\0x", "2"]);
+  const weights = ["WEIGHTS", 1, 0, "WITHSCORES"];
+  const replies = await client.pipeline([
+    ["ZINTER", 2, "a", "b", ...weights],
+    ["ZUNION", 2, "a", "b", ...weights],
+    ["ZINTER", 2, "a", "b", "AGGREGATE", "MIN", ...weights],
+  ]);
+  assertEquals(replies, [
+    ["m", "0", "n", "2"],
+    ["o", "0", "m", "1", "n", "2"],
+    ["n", "0", "m", "1"],
+  ]);
+  await client.pipeline([["ZADD", "zero", 0, "m"], ["ZUNIONSTORE", "c", 1, "zero", "WEIGHTS", -1]]);
+  assertEquals(await client.call("ZSCORE", "c", "m"), "0");
+  assertEquals(await client.call("ZADD", "b", "NX", "INCR", "-inf", "m"), null);
+});
+
+Deno.test("the next command sees a write to a collection through another frontend", async () => {
+  await using test = await TestDoor.open();
+  const client = await test.client();
+  await client.call("HSET", "h", "a", 1);
+  assertEquals(await client.call("HGET", "h", "a"), "1");
+  test.node.applyAlone({
+    kind: "put",
+    key: "h",
+    value: new TextEncoder().encode('{"a":"2"}'),
+    contentType: "application/x-redis-hash+json",
+  });
+  assertEquals(await client.call("HGET", "h", "a"), "2");
+  assertEquals(await client.call("HINCRBY", "h", "a", 1), 3);
+});

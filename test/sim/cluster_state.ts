@@ -1,0 +1,101 @@
+// Read-only queries of a simulated cluster's internal state, used for a run's liveness conditions
+// and for diagnostics when a run is stuck.
+
+import type { LogIndex, PartitionId } from "../../src/base/ids.ts";
+import type { Hosted } from "../../src/node/hosting/hosted_replica.ts";
+import type { SimNode } from "./sim_node.ts";
+
+/** A hosted replica that is not damaged. */
+export type RunningReplica = Exclude<Hosted, { kind: "damaged" }>;
+
+/** Returns whether any replica move is in progress or any damaged replica awaits replacement. */
+export function isMoving(nodes: readonly SimNode[]): boolean {
+  return nodes.some(({ life }) => {
+    const running = life?.running?.node;
+    if (running === undefined) return false;
+    return running.topology.map.partitions.some(({ move }) => move !== undefined) ||
+      (running.hosting?.unusable().length ?? 0) > 0;
+  });
+}
+
+/** Returns the highest commit index that any replica knows, by partition. */
+export function committed(nodes: readonly SimNode[]): Map<PartitionId, LogIndex> {
+  const indexes = new Map<PartitionId, LogIndex>();
+  for (const { partition, replica } of replicasOf(nodes)) {
+    indexes.set(partition, Math.max(indexes.get(partition) ?? 0, replica.core.committed));
+  }
+  return indexes;
+}
+
+/** Returns whether every replica has applied its partition's log up to the index in `indexes`. */
+export function haveApplied(
+  nodes: readonly SimNode[],
+  indexes: ReadonlyMap<PartitionId, LogIndex>,
+): boolean {
+  return replicasOf(nodes).every(({ partition, replica }) =>
+    replica.appliedIndex >= (indexes.get(partition) ?? 0)
+  );
+}
+
+/** Returns the undamaged replicas of all running nodes. */
+export function replicasOf(nodes: readonly SimNode[]): RunningReplica[] {
+  return nodes.flatMap(({ life }) => [...life?.running?.node.hosting?.all() ?? []])
+    .filter((hosted): hosted is RunningReplica => hosted.kind !== "damaged");
+}
+
+/** Describes a partition with no move in progress whose leader's voters differ from the map. */
+export function disagreement(nodes: readonly SimNode[]): string | undefined {
+  for (const { name, life } of nodes) {
+    const running = life?.running?.node;
+    for (const hosted of running?.hosting?.all() ?? []) {
+      if (hosted.kind === "damaged" || !hosted.replica.isLeader) continue;
+      const entry = running!.topology.map.partitions[hosted.partition];
+      if (entry === undefined || entry.move !== undefined) continue;
+      const { voters, votersOutgoing } = hosted.replica.configuration.confState;
+      const named = entry.replicas.map(({ replicaId }) => replicaId);
+      const same = voters.length === named.length && voters.every((id) => named.includes(id));
+      if (same && votersOutgoing.length === 0) continue;
+      return `${name}, partition ${hosted.partition}: voters are ${voters}, but the map has ${named}`;
+    }
+  }
+  return undefined;
+}
+
+/** Returns a partition that has no leader among the running nodes, if there is one. */
+export function leaderless(nodes: readonly SimNode[]): PartitionId | undefined {
+  const groups = new Map<PartitionId, boolean>();
+  for (const { life } of nodes) {
+    for (const hosted of life?.running?.node.hosting?.all() ?? []) {
+      const leads = hosted.kind !== "damaged" && hosted.replica.isLeader;
+      groups.set(hosted.partition, leads || (groups.get(hosted.partition) ?? false));
+    }
+  }
+  for (const [partition, isLed] of groups) if (!isLed) return partition;
+  return undefined;
+}
+
+/**
+ * Describes keys locked by a cross-partition transaction, or returns undefined if there are none.
+ */
+export function lockedKeys(nodes: readonly SimNode[]): string | undefined {
+  for (const hosted of replicasOf(nodes)) {
+    if (hosted.kind !== "data") continue;
+    const { locks } = hosted.data.store.transactions;
+    if (locks.size > 0) return `partition ${hosted.partition}: ${[...locks.within("", undefined)]}`;
+  }
+  return undefined;
+}
+
+/** Formats the role, term, commit index and applied index of each replica on a node. */
+export function describeNode({ name, life }: SimNode): string {
+  const running = life?.running;
+  if (running === undefined) return `${name} is not running`;
+  const replicas = [...running.node.hosting?.all() ?? []].map((hosted) => {
+    const { partition, replicaId } = hosted;
+    if (hosted.kind === "damaged") return `p${partition}/${replicaId} damaged`;
+    const { isLeader, leader, term, core, appliedIndex } = hosted.replica;
+    const role = isLeader ? "leads" : `follows ${leader}`;
+    return `p${partition}/${replicaId} ${role} t${term} c${core.committed} a${appliedIndex}`;
+  });
+  return `${name} ${running.node.api.ready().reason} (${replicas.join(", ")})`;
+}

@@ -1,0 +1,231 @@
+// Checks a replica's results against the log:
+// - A read sees every entry committed before the read started.
+// - A rejected proposal is never applied.
+// - An applied proposal is in the entry at the reported index.
+// - A read never returns an expired key.
+
+import { bytesFromLatin1, latin1FromBytes } from "../../../src/base/bytes.ts";
+import type { LogIndex } from "../../../src/base/ids.ts";
+import { ChangeCursor, isShared } from "../../../src/store/mod.ts";
+import { envelopesOf } from "../../store/batched_entry.ts";
+import type { Hosted } from "../../../src/node/hosting/hosted_replica.ts";
+import { placeOf, type Watched } from "./facts.ts";
+import { Violation } from "./violation.ts";
+
+const READ = "a read sees what was committed before it";
+
+/** Counts of identical proposals across all nodes. */
+interface Tally {
+  proposed: number;
+  refused: number;
+  applied: number;
+}
+
+export class Answers {
+  readonly #tallies = new Map<string, Tally>();
+
+  /** Intercepts the proposals and reads of one replica. */
+  tap(watched: Watched, hosted: Hosted): void {
+    if (hosted.kind === "damaged") return;
+    this.#tapProposals(watched);
+    tapRounds(watched);
+    tapConfirmed(watched);
+    if (hosted.kind === "data") tapReads(watched, hosted.data);
+  }
+
+  #tapProposals(watched: Watched): void {
+    const { replica } = watched;
+    const propose = replica.propose.bind(replica);
+    replica.propose = (data, deadlineMs, settle, shares) => {
+      const content = latin1FromBytes(data);
+      const tally = this.#proposed(watched, content);
+      propose(data, deadlineMs, (outcome) => {
+        if (outcome.kind === "none") refused(watched, tally, outcome.reason);
+        else if (outcome.kind === "applied") checkEntry(watched, outcome.index, content);
+        settle(outcome);
+      }, shares);
+    };
+    const proposeMany = replica.proposeMany.bind(replica);
+    replica.proposeMany = (proposal) => {
+      // A single proposal arrives here through `propose`, which has already counted it.
+      if (proposal.count === 0) return proposeMany(proposal);
+      const contents: string[] = [];
+      const change = new ChangeCursor(proposal.data);
+      while (change.next()) contents.push(latin1FromBytes(change.envelope));
+      const tallies = contents.map((content) => this.#proposed(watched, content));
+      proposeMany({
+        data: proposal.data,
+        count: proposal.count,
+        shares: proposal.shares,
+        deadlineMs: proposal.deadlineMs,
+        applied: (first, count, results, place, index) => {
+          for (let i = first; i < first + count; i++) checkEntry(watched, index, contents[i]);
+          proposal.applied(first, count, results, place, index);
+        },
+        failed: (first, count, failure) => {
+          if (failure.kind === "none") {
+            for (let i = first; i < first + count; i++) {
+              refused(watched, tallies[i], failure.reason);
+            }
+          }
+          proposal.failed(first, count, failure);
+        },
+      });
+    };
+  }
+
+  #proposed({ replica }: Watched, content: string): Tally {
+    const name = `${replica.group}/${content}`;
+    let tally = this.#tallies.get(name);
+    if (tally === undefined) {
+      this.#tallies.set(name, tally = { proposed: 0, refused: 0, applied: 0 });
+    }
+    tally.proposed++;
+    return tally;
+  }
+
+  /** Records that `entry` was applied for the first time on any replica. */
+  applied(watched: Watched, entry: string): void {
+    for (const content of contentsOf(entry)) {
+      const tally = this.#tallies.get(`${watched.replica.group}/${content}`);
+      if (tally === undefined) continue;
+      tally.applied++;
+      checkTally(watched, tally, "before");
+    }
+  }
+}
+
+function refused(watched: Watched, tally: Tally, reason: string): void {
+  tally.refused++;
+  checkTally(watched, tally, reason);
+}
+
+function checkEntry(watched: Watched, index: LogIndex, content: string): void {
+  const applied = watched.facts.entries.get(index);
+  if (applied === undefined || contentsOf(applied).includes(content)) return;
+  const message = `${placeOf(watched)}: the entry at index ${index} does not contain the proposal`;
+  watched.report(new Violation("an answer is about its own entry", message));
+}
+
+/** Returns the proposals contained in `entry`. */
+function contentsOf(entry: string): string[] {
+  const data = bytesFromLatin1(entry);
+  return isShared(data) ? Array.from(envelopesOf(data), latin1FromBytes) : [entry];
+}
+
+function checkTally(watched: Watched, { proposed, refused, applied }: Tally, reason: string): void {
+  if (applied <= proposed - refused) return;
+  const message = `${
+    placeOf(watched)
+  }: proposal was rejected (${reason}), but ${applied} of ${proposed} were applied`;
+  watched.report(new Violation("what was refused is never applied", message));
+}
+
+function checkRead(watched: Watched, neededIndex: number, seenIndex: number): void {
+  if (seenIndex >= neededIndex) return;
+  const message = `${
+    placeOf(watched)
+  } read at index ${seenIndex}, but ${neededIndex} was already committed`;
+  watched.report(new Violation(READ, message));
+}
+
+/** Checks that a returned key is unexpired in partition time (invariant: logical-expiry). */
+function checkLive(
+  watched: Watched,
+  { key, expiresAtMs }: { readonly key: string; readonly expiresAtMs?: number | undefined },
+  timeMs: number,
+): void {
+  if (expiresAtMs === undefined || expiresAtMs > timeMs) return;
+  const message = `${placeOf(watched)} returned ${key} ${timeMs - expiresAtMs} ms after it expired`;
+  watched.report(new Violation("what has expired is absent", message));
+}
+
+/** Checks that a read is served only by a ReadIndex round that started after the read arrived. */
+function tapRounds(watched: Watched): void {
+  const { replica } = watched;
+  const { core } = replica;
+  /** Number of rounds started. `open` holds the unconfirmed rounds, by context. */
+  let asked = 0;
+  const open = new Map<number, number[]>();
+  let answered = 0;
+  const readIndex = core.readIndex.bind(core);
+  core.readIndex = (context) => {
+    const taken = readIndex(context);
+    asked++;
+    if (taken) open.set(context, [...open.get(context) ?? [], asked]);
+    return taken;
+  };
+  const ready = core.ready.bind(core);
+  core.ready = () => {
+    const output = ready();
+    for (const { context } of output.readStates) {
+      answered = Math.max(answered, open.get(context)?.shift() ?? 0);
+    }
+    // A leadership change drops all pending rounds.
+    if (output.softState !== null) open.clear();
+    return output;
+  };
+  const read = replica.read.bind(replica);
+  replica.read = (deadlineMs, settle) => {
+    const before = asked;
+    read(deadlineMs, (outcome) => {
+      if (outcome === "ready" && answered <= before) {
+        const message = `${
+          placeOf(watched)
+        } served a read with round ${answered}, but it arrived after round ${before}`;
+        watched.report(new Violation("a round vouches for the reads before it", message));
+      }
+      settle(outcome);
+    });
+  };
+}
+
+/** Checks that every linearizable read, of a key or a page, sees all earlier commits. */
+function tapConfirmed(watched: Watched): void {
+  const { replica, facts } = watched;
+  const read = replica.read.bind(replica);
+  replica.read = (deadlineMs, settle) => {
+    const needed = facts.committedIndex;
+    read(deadlineMs, (outcome) => {
+      if (outcome === "ready") checkRead(watched, needed, replica.appliedIndex);
+      settle(outcome);
+    });
+  };
+}
+
+function tapReads(
+  watched: Watched,
+  data: Extract<Hosted, { readonly kind: "data" }>["data"],
+): void {
+  const { facts } = watched;
+  const readLocal = data.readLocal.bind(data);
+  data.readLocal = (key) => {
+    const answer = readLocal(key);
+    if (answer.record !== undefined) checkLive(watched, answer.record, data.store.timeMs);
+    return answer;
+  };
+  const pageLocal = data.pageLocal.bind(data);
+  data.pageLocal = (query) => {
+    const answer = pageLocal(query);
+    for (const record of answer.records) checkLive(watched, record, data.store.timeMs);
+    return answer;
+  };
+  const read = data.read.bind(data);
+  data.read = (key, deadlineMs, settle) => {
+    const needed = facts.committedIndex;
+    read(key, deadlineMs, (answer) => {
+      if (answer.ok) checkRead(watched, needed, answer.appliedIndex);
+      settle(answer);
+    });
+  };
+  const page = data.page.bind(data);
+  data.page = (query, deadlineMs, settle) => {
+    const needed = facts.committedIndex;
+    page(query, deadlineMs, (answer) => {
+      // A pinned view is old by design. `list_append_workload.ts` checks that it was current when it was
+      // taken.
+      if (answer.ok && query.moment === undefined) checkRead(watched, needed, answer.appliedIndex);
+      settle(answer);
+    });
+  };
+}

@@ -1,0 +1,84 @@
+// Tests cross-partition Redis commands on large collections.
+
+import { assert, assertEquals } from "@std/assert";
+import { preloadInterpreter } from "../../src/redis/lua/scripts.ts";
+import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
+import { RedisUser } from "./redis_user.ts";
+
+/** Returns a key for each partition, with the nodes that have a replica of it. */
+function keysByPartition(cluster: IdleCluster): { key: string; replicas: readonly string[] }[] {
+  const { api } = cluster.nodes[0].life!.running!.node;
+  const keys = Array.from({ length: 200 }, (_, i) => `k${i}`);
+  return api.cluster().routing.map(({ partition, replicas }) => ({
+    key: keys.find((key) => api.partitionOf(key) === partition)!,
+    replicas,
+  }));
+}
+
+function members(count: number, from = 0): string[] {
+  return Array.from({ length: count }, (_, i) => String(from + i).padStart(100, "0"));
+}
+
+Deno.test("every node can move, combine and rename collections whose partitions share no node", async () => {
+  await preloadInterpreter();
+  await withIdleCluster({ nodes: 7, partitions: 7, redis: true, seed: 1 }, async (cluster) => {
+    const homes = keysByPartition(cluster);
+    const [[a, b]] = homes.flatMap((one) =>
+      homes.filter(({ replicas }) => !replicas.some((node) => one.replicas.includes(node)))
+        .map((other) => [`{${one.key}}`, `{${other.key}}`])
+    );
+    const users: RedisUser[] = [];
+    for (const node of cluster.nodes) users.push(await RedisUser.connect(cluster, node));
+    const jobs = members(12_000);
+    await users[0].pipeline([
+      ["RPUSH", `${a}list`, ...jobs],
+      ["RPUSH", `${b}list`, ...jobs],
+      ["SADD", `${a}set`, ...members(300), ...members(12_000, 20_000)],
+      ["SADD", `${b}set`, ...members(12_000, 100)],
+    ]);
+    const unnamed = `return redis.call('LLEN', '${a}list') + redis.call('LLEN', '${b}list')`;
+    for (const [i, user] of users.entries()) {
+      const replies = await user.pipeline([
+        ["LMOVE", `${a}list`, `${b}list`, "LEFT", "RIGHT"],
+        ["EVAL", unnamed, 0],
+        ["SINTERSTORE", `${a}both`, `${a}set`, `${b}set`],
+        ["RENAME", `${a}both`, `${b}both`],
+        ["COPY", `${b}both`, `${a}copy`, "REPLACE"],
+        ["SMOVE", `${a}copy`, `${b}both`, jobs[100]],
+        ["SCARD", `${a}copy`],
+      ]);
+      assertEquals(replies, [jobs[i], 24_000, 200, "OK", 1, 1, 199], cluster.nodes[i].name);
+    }
+    assertEquals(await users[0].call("RENAME", `${a}list`, `${b}rest`), "OK");
+    assertEquals(await users[1].call("LRANGE", `${b}rest`, 0, -1), jobs.slice(users.length));
+    assertEquals(await users[2].call("EXISTS", `${a}list`), 0);
+  });
+});
+
+Deno.test("LMOVE across partitions succeeds or returns TRYAGAIN under concurrent pushes", () =>
+  withIdleCluster({ nodes: 3, partitions: 2, redis: true, seed: 1 }, async (cluster) => {
+    const [{ key: from }, { key: to }] = keysByPartition(cluster);
+    const producer = await RedisUser.connect(cluster, cluster.nodes[0]);
+    const jobs = members(12_000);
+    await producer.call("RPUSH", from, ...jobs);
+    const stop = producer.repeat(["RPUSH", from, "job"], 7);
+    for (const node of cluster.nodes) {
+      const worker = await RedisUser.connect(cluster, node);
+      for (let i = 0; i < 20; i++) {
+        const reply = await worker.call("LMOVE", from, to, "LEFT", "RIGHT");
+        if (!String(reply).startsWith("error: TRYAGAIN")) assertEquals(reply, jobs.shift());
+      }
+    }
+    stop();
+    assert(jobs.length < 12_000 - 30, "most moves must succeed");
+  }));
+
+Deno.test("LMOVE across partitions appends to a large collection that has shrunk", () =>
+  withIdleCluster({ nodes: 3, partitions: 2, redis: true, seed: 1 }, async (cluster) => {
+    const [{ key: from }, { key: to }] = keysByPartition(cluster);
+    const user = await RedisUser.connect(cluster, cluster.nodes[0]);
+    await user.pipeline([["RPUSH", from, "job"], ["RPUSH", to, ...members(300)]]);
+    await user.call("LTRIM", to, 0, 49);
+    assertEquals(await user.call("LMOVE", from, to, "LEFT", "RIGHT"), "job");
+    assertEquals(await user.call("LRANGE", to, 0, -1), [...members(50), "job"]);
+  }));

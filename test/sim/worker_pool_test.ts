@@ -1,0 +1,108 @@
+// Tests parallel campaigns: results stay in seed order, and a failed worker affects only its own
+// seed.
+
+import { assertEquals, assertMatch } from "@std/assert";
+import { type CampaignOptions, newCampaign, runCampaign, type Runner } from "./campaign.ts";
+import { Crew } from "./worker_pool.ts";
+import { ENDS, RunProcess } from "./run_process.ts";
+import { drawSchedule } from "./schedule.ts";
+
+const OPTIONS: CampaignOptions = {
+  out: undefined,
+  minutes: Infinity,
+  failuresMax: 1,
+  shrink: false,
+  shrinkMinutes: 0,
+  stopped: () => false,
+};
+
+/** Fake runner on which later seeds tend to finish first. Seeds 5 and 7 fail. */
+const runner: Runner = async ({ seed }) => {
+  for (let i = seed % 4; i < 4; i++) await new Promise((resolve) => setTimeout(resolve));
+  return {
+    seed,
+    traceHash: `${seed}`,
+    simulatedMs: 10 ** (seed % 5),
+    events: 0,
+    operations: seed,
+    unknown: 1,
+    elections: 0,
+    undecided: false,
+    failure: seed === 5 || seed === 7 ? { invariant: `i${seed}`, message: "" } : undefined,
+  };
+};
+
+/** Runs a campaign with `width` runners. Returns its final state and the seeds that it started. */
+async function outcomeOf(width: number, options: CampaignOptions) {
+  const state = newCampaign(1, 12, {});
+  const begun: number[] = [];
+  const observed: Runner = (schedule) => {
+    begun.push(schedule.seed);
+    return runner(schedule);
+  };
+  const isGood = await runCampaign(state, options, Array(width).fill(observed));
+  return { state: { ...state, wallMs: 0 }, isGood, begun };
+}
+
+Deno.test("a campaign's result does not depend on the number of runners", async () => {
+  for (const failuresMax of [1, 2, 3]) {
+    const alone = await outcomeOf(1, { ...OPTIONS, failuresMax });
+    assertEquals(alone.state.nextSeed, [6, 8, 13][failuresMax - 1]);
+    assertEquals(alone.begun.length, alone.state.nextSeed - 1);
+    for (const width of [2, 5]) {
+      const together = await outcomeOf(width, { ...OPTIONS, failuresMax });
+      assertEquals(together.state, alone.state);
+      assertEquals(together.isGood, false);
+    }
+  }
+});
+
+Deno.test("an interrupted campaign counts every seed that it started", async () => {
+  let asked = 0;
+  const { state, begun } = await outcomeOf(3, { ...OPTIONS, stopped: () => ++asked > 4 });
+  assertEquals(begun, [1, 2, 3, 4]);
+  assertEquals(state.nextSeed, 5);
+});
+
+Deno.test("the worker pool runs at most openMax jobs ahead of the caller", async () => {
+  let taken = 0;
+  const aheads: number[] = [];
+  const worker = (job: number) => {
+    aheads.push(job - taken);
+    return Promise.resolve(job);
+  };
+  const crew = new Crew([worker, worker], [1, 2, 3, 4, 5, 6, 7, 8, 9].values(), 3);
+  for (let job = await crew.next(); job !== undefined; job = await crew.next()) {
+    assertEquals(job, ++taken);
+    await new Promise((resolve) => setTimeout(resolve));
+  }
+  assertEquals(taken, 9);
+  assertEquals(Math.max(...aheads), 3);
+});
+
+Deno.test("a worker process that exits or hangs fails its seed and is replaced", async () => {
+  const script = Deno.makeTempFileSync({ suffix: ".ts" });
+  Deno.writeTextFileSync(
+    script,
+    `for await (const chunk of Deno.stdin.readable) {
+      const { seed } = JSON.parse(new TextDecoder().decode(chunk));
+      if (seed === 2) Deno.exit(7);
+      if (seed === 4) for (;;);
+      console.log(JSON.stringify({ seed }));
+    }`,
+  );
+  const process = new RunProcess({ script, runMsMax: 5000 });
+  try {
+    const results = [];
+    for (const seed of [1, 2, 3, 4, 5]) results.push(await process.run(drawSchedule(seed)));
+    assertEquals(results.map(({ seed }) => seed), [1, 2, 3, 4, 5]);
+    const [, died, , hung] = results.map(({ failure }) => failure);
+    assertEquals([died?.invariant, hung?.invariant], [ENDS, ENDS]);
+    assertMatch(died!.message, /exit code 7/);
+    assertMatch(hung!.message, /killed after 5 s/);
+    assertEquals(results.filter(({ failure }) => failure === undefined).length, 3);
+  } finally {
+    await process.end();
+    Deno.removeSync(script);
+  }
+});

@@ -1,0 +1,196 @@
+// Tests the conversion between large collections and JSON, as a whole and in pages, against the
+// inline collection codecs.
+
+import { assert, assertEquals } from "@std/assert";
+import { bytesFromLatin1, latin1FromRange } from "../../../src/base/bytes.ts";
+import { Level } from "../../../src/base/levels.ts";
+import {
+  CONTENT_TYPES,
+  decodeStructure,
+  encodeStructure,
+  type Kind,
+  type Structure,
+} from "../../../src/redis_data/codec.ts";
+import { SortedSet } from "../../../src/redis_data/sorted_set.ts";
+import { Stream } from "../../../src/redis_data/stream.ts";
+import { ConsumerGroup } from "../../../src/redis_data/stream_group.ts";
+import {
+  editsOfDocument,
+  type ItemsPosition,
+  type Lists,
+  NewItem,
+  scoreAt,
+} from "../../../src/store/mod.ts";
+import { generator } from "../random.ts";
+import { Driver, testSeed } from "../support.ts";
+
+const random = generator(testSeed());
+
+function text(): string {
+  const all = ["", "é".normalize(), "\xff\xfe", '"\\\n', "plain", "x".repeat(300)];
+  const own = `${random(1e6)}${all[random(all.length)]}`;
+  // The result is a latin1 string that holds either UTF-8 or arbitrary bytes.
+  return random(5) === 0 ? String.fromCharCode(...new TextEncoder().encode(own)) : own;
+}
+
+function texts(count: number): string[] {
+  return Array.from({ length: count }, text);
+}
+
+function stream(count: number): Stream {
+  const made = new Stream();
+  for (let i = 1; i <= count; i++) {
+    const fields = random(3) === 0 ? texts(2) : ["a", "b"];
+    made.add({ id: `${1_700_000_000_000 + i}-${random(9)}`, fields, values: texts(2) });
+  }
+  for (const name of ["", "workers", "\xff"]) {
+    const group = new ConsumerGroup("17-0", name === "" ? undefined : 3);
+    for (const consumer of ["", "one", "two"]) {
+      group.seenMs.set(consumer, random(1e6));
+      for (let i = 0; i < count / 9; i++) {
+        const id = `${1_700_000_000_000 + random(count)}-0` as const;
+        if (group.find(id) === undefined) {
+          group.put({ id, consumer, deliveredMs: random(1e6), deliveries: 1 + random(9) });
+        }
+      }
+    }
+    made.groups.set(name, group);
+  }
+  made.deleted = "18446744073709551615-18446744073709551615";
+  return made;
+}
+
+const SCORES = [0, -0, 1.5, -1e300, Infinity, -Infinity, 7];
+
+const MADE: Record<Kind, (count: number) => Structure> = {
+  hash: (count) => new Map(texts(count).map((field) => [field, text()])),
+  list: texts,
+  set: (count) => new Set(texts(count)),
+  zset: (count) =>
+    new SortedSet(
+      Array.from(new Set(texts(count)), (member) => ({
+        member,
+        score: random(2) === 0 ? SCORES[random(SCORES.length)] : random(1000),
+      })),
+    ),
+  stream,
+};
+
+/** Decodes a collection into a canonical form, with hashes, sets and consumer groups sorted. */
+function plainly(kind: Kind, document: string): unknown {
+  const value = decodeStructure(kind, document);
+  assert(value !== undefined, document.slice(0, 1000));
+  if (value instanceof Stream) {
+    const { entries, last, added, deleted } = value;
+    const groups = Array.from(
+      value.groups,
+      ([name, { last, read, seenMs, pending }]) => [name, last, read, [...seenMs].sort(), pending],
+    );
+    return [entries, last, added, deleted, groups.sort()];
+  }
+  if (value instanceof SortedSet) {
+    return value.ranked.map(({ member, score }) => [member, score + 0]);
+  }
+  return Array.isArray(value) ? value : [...value].sort();
+}
+
+class Held {
+  readonly driver = new Driver(Level.LongValues);
+
+  constructor(readonly contentType: string) {}
+
+  add(document: string): string {
+    const revision = this.driver.store.get("k")?.revision ?? 0;
+    const { edits } = editsOfDocument(this.contentType, document, revision === 0)!;
+    const { contentType } = this;
+    const { result } = this.driver.apply({
+      kind: "txn",
+      compares: [{ target: "revision", operator: "=", key: "k", revision }],
+      then: [{ kind: "edit", key: "k", contentType, isNew: revision === 0, edits }],
+      else: [],
+    });
+    return result.kind;
+  }
+
+  get lists(): Lists {
+    return this.driver.store.lists("k")!;
+  }
+
+  get document(): string {
+    return this.driver.store.read("k")!.value as string;
+  }
+
+  pages(itemsMax: number): string[] {
+    const pages: string[] = [];
+    let after: ItemsPosition | undefined;
+    do {
+      const { record, next } = this.driver.store.readItems({ key: "k", after, itemsMax });
+      pages.push(record!.value as string);
+      after = next;
+    } while (after !== undefined);
+    return pages;
+  }
+}
+
+for (const [kind, make] of Object.entries(MADE)) {
+  Deno.test(`a large ${kind} has the same JSON as an inline one, and can be rebuilt from its pages`, () => {
+    const name = kind as Kind;
+    const contentType = CONTENT_TYPES[name];
+    for (const count of [1, 40, 700]) {
+      const document = encodeStructure(make(count));
+      const held = new Held(contentType);
+      assertEquals(held.add(document), "txn");
+      const expected = plainly(name, document);
+      assertEquals(plainly(name, held.document), expected);
+      for (const itemsMax of [7, 100]) {
+        const copy = new Held(contentType);
+        for (const page of held.pages(itemsMax)) assertEquals(copy.add(page), "txn", page);
+        assertEquals(plainly(name, copy.document), expected);
+        assertEquals(copy.lists.map((list) => list?.size), held.lists.map((list) => list?.size));
+      }
+      const [first] = held.pages(7);
+      if (kind !== "list") assertEquals(held.add(first), "txn-failed");
+    }
+  });
+}
+
+Deno.test("malformed JSON yields no edits, and duplicate members are merged", () => {
+  const wrong = ["", "{", "[]", '{"a":[]}', '{"entries":[["0-0",0,"v"]],"fields":[[]]}'];
+  for (const document of wrong) {
+    assertEquals(editsOfDocument(CONTENT_TYPES.stream, document, true), undefined, document);
+  }
+  assertEquals(editsOfDocument(CONTENT_TYPES.zset, '["a"]', true), undefined);
+  assertEquals(editsOfDocument("text/plain", "[]", true), undefined);
+  const held = new Held(CONTENT_TYPES.zset);
+  held.add('[["b",2],["a",2],["b",1],["c",-0],["d",0]]');
+  assertEquals(held.document, '[["c",0],["d",0],["b",1],["a",2]]');
+  assertEquals(held.lists[0]?.find(bytesFromLatin1("")), 0);
+  const set = new Held(CONTENT_TYPES.set);
+  set.add('["b","a","a",7]');
+  assertEquals(set.document, '["7","a","b"]');
+});
+
+Deno.test("a collection whose JSON exceeds the maximum value size is read as a marker", () => {
+  const held = new Held(CONTENT_TYPES.list);
+  held.add(JSON.stringify(Array.from({ length: 100 }, () => "12345678")));
+  const { store } = held.driver;
+  store.documentSizeBytesMax = 1101;
+  assertEquals(held.document.length, 1101);
+  store.documentSizeBytesMax = 1100;
+  assertEquals(store.read("k")?.value, { long: "" });
+  const query = { start: "", end: undefined, reverse: false, limit: 9, sizeBytesMax: 1e6 };
+  assertEquals(store.page({ ...query, want: "records" }, "stop").records[0].value, { long: "" });
+});
+
+Deno.test("NewItem grows its buffer for every kind of field", () => {
+  const long = "x".repeat(2000);
+  for (const padding of [1010, 1016, 1018, 1020]) {
+    const item = new NewItem().begin(0).text("p".repeat(padding)).u32(7).u64(8n).score(1)
+      .range(bytesFromLatin1(long), 0, long.length).text(long);
+    const view = new DataView(item.bytes.buffer, 1 + padding);
+    assertEquals([view.getUint32(0), view.getBigUint64(4), scoreAt(item.bytes, 13 + padding)], [
+      ...[7, 8n, 1],
+    ]);
+    assertEquals(latin1FromRange(item.bytes, 21 + padding, item.end), long + long);
+  }
+});

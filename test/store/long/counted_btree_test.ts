@@ -1,0 +1,157 @@
+// Randomized tests of the counted B+ tree against arrays and maps, including copy-on-write copies,
+// forks and memory accounting.
+
+import { assert, assertEquals } from "@std/assert";
+import { bytesFromLatin1, latin1FromRange } from "../../../src/base/bytes.ts";
+import { ItemList, nextMoment } from "../../../src/store/collections/counted_btree.ts";
+import type { Item } from "../../../src/store/collections/btree_leaf.ts";
+import { generator } from "../random.ts";
+import { testSeed } from "../support.ts";
+import { itemOf } from "../collections/support.ts";
+
+type Random = (below: number) => number;
+
+function read(list: ItemList): string[] {
+  const items: string[] = [];
+  list.walk(0, ({ bytes, at, end }) => items.push(latin1FromRange(bytes, at, end)) > 0);
+  return items;
+}
+
+function text(item: Uint8Array): string {
+  return latin1FromRange(item, 0, item.length);
+}
+
+const LENGTHS: Record<string, (random: Random) => number> = {
+  "short": (random) => random(20),
+  "variable-length": (random) => random(9) === 0 ? random(1500) : random(50),
+  "long": (random) => random(9) === 0 ? 60_000 + random(20_000) : random(30),
+};
+const PLACES: Record<string, (random: Random, size: number) => number> = {
+  "at the end": (_, size) => size,
+  "at the beginning": () => 0,
+  "anywhere": (random, size) => random(size + 1),
+};
+
+for (const [lengths, lengthOf] of Object.entries(LENGTHS)) {
+  for (const [places, placeOf] of Object.entries(PLACES)) {
+    Deno.test(`ItemList behaves like an array with ${lengths} items inserted ${places}`, () => {
+      const random = generator(testSeed());
+      let list = new ItemList();
+      const model: string[] = [];
+      const copies: { copy: ItemList; expected: string[] }[] = [];
+      for (let step = 0; step < 2000; step++) {
+        const removes = step % 1000 < 600 ? random(5) === 0 : random(10) > 2;
+        if (!removes) {
+          const item = itemOf("", `${step}`.padEnd(lengthOf(random), "."));
+          const place = placeOf(random, model.length);
+          list.insert(place, item);
+          model.splice(place, 0, text(item));
+        } else if (model.length > 0) {
+          const place = random(model.length);
+          const count = random(30) > 0 ? 1 : 1 + random(model.length - place);
+          list.remove(place, count);
+          model.splice(place, count);
+        }
+        assert(list.size === model.length);
+        if (model.length > 0) {
+          const place = random(model.length);
+          // The replacement usually has the same length, so it is overwritten in place.
+          const other = itemOf("", random(9) === 0 ? "" : model[place].slice(1).replace(/./, "*"));
+          list.replace(place, other);
+          model[place] = text(other);
+          const { bytes, at, end } = list.at(place);
+          assert(latin1FromRange(bytes, at, end) === model[place]);
+        }
+        if (step % 300 === 0) {
+          copies.push({ copy: list, expected: [...model] });
+          list = new ItemList(nextMoment(), list);
+        }
+        if (step % 100 === 0) {
+          const fork = list.fork();
+          const own = [...model];
+          for (let i = 0; i < 20; i++) {
+            const item = itemOf("", `fork ${i}`);
+            const place = random(own.length + 1);
+            fork.insert(place, item);
+            own.splice(place, 0, text(item));
+            const gone = random(own.length);
+            fork.remove(gone);
+            own.splice(gone, 1);
+          }
+          assertEquals(read(fork), own);
+          fork.release();
+        }
+      }
+      assertEquals(read(list), model);
+      for (const { copy, expected } of copies) assertEquals(read(copy), expected);
+      const back: string[] = [];
+      const see = ({ bytes, at, end }: Item) => back.push(latin1FromRange(bytes, at, end)) < 100;
+      list.walk(model.length - 1, see, -1);
+      assertEquals(back, model.slice(-100).reverse());
+    });
+  }
+}
+
+const KEYS: Record<string, (random: Random) => string> = {
+  "short": (random) => Array.from({ length: random(9) }, () => "\0a\xff"[random(3)]).join(""),
+  "numbered": (random) => `a name that all share ${String(random(9000)).padStart(9, "0")}`,
+  "long": (random) => "family".repeat(random(200)) + random(90),
+};
+
+for (const [name, keyFrom] of Object.entries(KEYS)) {
+  Deno.test(`ItemList finds ${name} keys during random inserts and removals`, () => {
+    const random = generator(testSeed());
+    const list = new ItemList();
+    const known = new Map<string, string>();
+    for (let step = 0; step < 6000; step++) {
+      const key = keyFrom(random);
+      const wanted = bytesFromLatin1(`>${key}`);
+      const place = list.find(wanted, 1);
+      assert(list.found === known.has(key));
+      if (list.found) {
+        const { bytes, valueAt, end } = list.at(place);
+        assert(latin1FromRange(bytes, valueAt, end) === known.get(key));
+      }
+      const removes = step % 3000 < 1700 ? random(6) === 0 : random(10) > 1;
+      if (removes) {
+        if (list.found) list.remove(place);
+        known.delete(key);
+      } else {
+        const value = String(step);
+        if (list.found) list.replace(place, itemOf(key, value));
+        else list.insert(place, itemOf(key, value));
+        known.set(key, value);
+      }
+    }
+    const expected = [...known].sort(([a], [b]) => a < b ? -1 : 1);
+    const found: [string, string][] = [];
+    list.walk(0, ({ bytes, keyAt, valueAt, end }) =>
+      found.push([
+        latin1FromRange(bytes, keyAt, valueAt),
+        latin1FromRange(bytes, valueAt, end),
+      ]) > 0);
+    assertEquals(found, expected);
+    expected.forEach(([key], place) => {
+      assert(list.find(bytesFromLatin1(key)) === place);
+    });
+  });
+}
+
+Deno.test("ItemList accounts for its memory, and reports pages that only copies retain", () => {
+  const empty = new ItemList().sizeBytes;
+  let outlivedBytes = 0;
+  const first = new ItemList();
+  for (let i = 0; i < 100_000; i++) first.insert(i, itemOf("", `member ${i}`));
+  assert(first.sizeBytes < 100_000 * 25, `${first.sizeBytes} bytes`);
+  const list = new ItemList(nextMoment(), first, (moment, sizeBytes) => {
+    assert(moment <= first.moment);
+    outlivedBytes += sizeBytes;
+  });
+  list.remove(0, 50_000);
+  list.insert(0, itemOf("", "new"));
+  assert(Math.abs(first.sizeBytes - outlivedBytes - list.sizeBytes) < 20_000);
+  list.remove(0, list.size);
+  assertEquals(list.sizeBytes, empty);
+  assertEquals(outlivedBytes, first.sizeBytes);
+  assertEquals(first.size, 100_000);
+});
